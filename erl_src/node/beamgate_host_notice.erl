@@ -80,7 +80,7 @@ tell_drain(Function) ->
 
 %%% What is known before the shutdown
 
-%% Returns what will keep the endpoint from giving notice, and what to do about it. Both texts are empty if nothing will.
+%% Returns what will keep the endpoint from giving notice, and what to do about it. The texts may be empty.
 -spec forecast(module()) -> #{why_no_notice := binary(), notice_hint := binary()}.
 forecast(Name) ->
     Obstacles = try
@@ -127,7 +127,8 @@ later_applications(Endpoint) ->
 -spec supervisors(pid()) -> [pid()].
 supervisors(Child) ->
     {dictionary, Keys} = process_info(Child, dictionary),
-    Ancestors = [if is_atom(Name) -> whereis(Name); true -> Name end || Name <- proplists:get_value('$ancestors', Keys)],
+    Names = proplists:get_value('$ancestors', Keys),
+    Ancestors = [if is_atom(Name) -> whereis(Name); true -> Name end || Name <- Names],
     lists:takewhile(fun is_supervisor/1, Ancestors).
 
 is_supervisor(Pid) ->

@@ -66,7 +66,7 @@ struct writer {
     struct room room[ROOMS];
     uint32_t closes;
     uint32_t visit, first_join_ms; /* its last connection that has sent a join, and when, until a node has that */
-    bool has_asked_for_move; /* whether it may stay without a notice, when its round begins */
+    bool has_asked_for_move;       /* whether it may stay without a notice, when its round begins */
 };
 
 struct push {
@@ -621,7 +621,8 @@ static void run_endpoint_wait(struct moves *m, uint32_t i)
     wait->phase = NODE_ENDS;
     wait->endpoint_ended_ms = wait->saved_at_ms = now_ms(m);
     m->has_skipped_notice = m->has_skipped_notice || (i == m->old && !wait->gives_notice);
-    sim_trace(m->w->s, "the endpoint of %s ends %s a notice", sim_node_name(i), wait->gives_notice ? "after" : "without");
+    sim_trace(m->w->s, "the endpoint of %s ends %s a notice", sim_node_name(i),
+              wait->gives_notice ? "after" : "without");
     wait->saved_at_ms += sim_random(m->w->s, sim_chance(m->w->s, 70) ? SHUTDOWN_MS : LATE_SHUTDOWN_MS);
     host_stop_endpoint(&m->w->beam[i]);
 }

@@ -1,4 +1,4 @@
-// A client that stays hears of its node's loss before another node has taken it, so phoenix.js keeps its pushes.
+// A client that stays hears of its node's loss before another has taken it, so phoenix.js keeps its pushes.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

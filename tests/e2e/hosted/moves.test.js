@@ -65,7 +65,7 @@ it("the gateway's own stop warns an idle client, and serves a push that crosses 
   await eventually(() => rig.ran(writer).length > 0, "the push has run");
 });
 
-it("with keep, a push that crosses a crash follows a join with the same payload; others are closed (H-5310)", async (t) => {
+it("a crash closes clients, but with keep a crossing push follows a join with its payload (H-5310)", async (t) => {
   const old = await rig.onlyNode();
   const gateway = await rig.gateway(t, KEEP);
   const usual = await rig.gateway(t);

@@ -11,6 +11,7 @@ const moves = require("../support/moves_rig");
 const { MovesRig, checkClosed, checkMoved, enlisted, many, movedTo, openSoon, waitAt, writersOf } = moves;
 const WITH_ADMIN = { application: "}, {nodes: [a@127.0.0.1, b@127.0.0.1, c@127.0.0.1], endpoint: Moves.Admin" };
 const WITH_PAGES = { application: ", pages: true" };
+const NO_NOTICE = { more: "drain: {node_channel_timeout_ms: 0}\n" };
 const LATE_MS = 3250; // after the signal, from which on there is no notice
 let rig;
 
@@ -153,7 +154,7 @@ it("joins wait too if prep_stop/1 stops the web server, and its sockets pass on 
 });
 
 it("with node_channel_timeout_ms: 0, clients are closed, no join waits, and nothing is logged", async (t) => {
-  const { old, next, gateway, clients } = await rig.deploy(t, many(2), { more: "drain: {node_channel_timeout_ms: 0}\n" });
+  const { old, next, gateway, clients } = await rig.deploy(t, many(2), NO_NOTICE);
   await old.run("Moves.shut(:save)");
   old.process.kill("SIGTERM");
   await movedTo(clients, next);
@@ -180,7 +181,7 @@ it("the reasons are logged once, are no finding, and bring no advice that fails 
   assert.match((await ctl(gateway, "applications")).out, /WHY NO NOTICE[^]*Absinthe.Subscription/);
   assert.doesNotMatch((await ctl(gateway, "health")).out, /Absinthe|notice/);
 
-  for (const options of [{ more: "drain: {node_channel_timeout_ms: 0}\n" }, { application: ", on_node_loss: close" }]) {
+  for (const options of [NO_NOTICE, { application: ", on_node_loss: close" }]) {
     const silent = await rig.gateway(t, options);
     assert.deepEqual([warningsOf(silent), await forecastsOf(silent, old)], [[], [null]]);
   }

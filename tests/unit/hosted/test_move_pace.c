@@ -40,7 +40,7 @@ struct client {
     struct pace_place place;
     enum stage stage;
     uint32_t socket_end_ms; /* the earliest time of that end */
-    uint32_t queued_ms;                     /* since when it has been told, and waits only for the pace */
+    uint32_t queued_ms;     /* since when it has been told, and waits only for the pace */
 };
 
 /* Counts events at the rate, with a burst of so many milliseconds. */

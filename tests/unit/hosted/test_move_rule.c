@@ -1,4 +1,4 @@
-/* test_move_rule.c: the tables of H-7201 and H-5310, for a client's next step, its messages, and the turns of a stop. */
+/* test_move_rule.c: the tables of H-7201 and H-5310, for a client's next step, its messages, and a stop's turns. */
 #include "unit.h"
 
 #include "hosted/move_rule.h"
