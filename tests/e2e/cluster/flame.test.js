@@ -93,7 +93,7 @@ it("a node that is known to be no runner keeps its place while it hangs after a 
 
 it("with avoid_runners: false, a runner is a node like any other", async (t) => {
   const runner = await startRunner(t);
-  const gateway = await start(t, "discovery: {avoid_runners: false}");
+  const gateway = await start(t, "", { discovery: `nodes: ["${a.node}"], interval_ms: 200, avoid_runners: false` });
   await join(runner);
   await callsGoTo(gateway, [a, b, runner]);
 });

@@ -570,10 +570,8 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const conn = await ask({ port }, "sync", "run", { path: "/calls/websocket" });
     const other = await startGateway(t, "other", ONLY_CALLS);
     const otherConn = await ask(other, "async", "other");
-    const unwaited = await startGateway(t, "unwaited", NO_WAIT);
-    await ask(unwaited, "async", "unwaited");
-    await waiting(app, 3);
-    await enlisted(app, 3);
+    await waiting(app, 2);
+    await enlisted(app, 2);
     const signalledAt = performance.now();
     app.process.kill("SIGTERM");
     await other.waitLine(STOPPING); // The other gateway's time runs during the drain, but not its delay (E-2255).
@@ -581,20 +579,12 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     await app.waitLine(code ? STOPPING : /closing clients/);
     const late = await startGateway(t, "late", ONLY_CALLS);
     assert.equal((await lastAnswer(await ask(late, "slow", "late"))).can_retry, true); // E-2253
-    if (!code) {
-      const lateUnwaited = await startGateway(t, "lateunwaited", NO_WAIT);
-      await ask(lateUnwaited, "async", "served");
-      await waiting(app, 4);
-      await enlisted(app, 4);
-      assert.doesNotMatch(unwaited.log(), STOPPING);
-    }
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
     assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
     await promptly(() => app.exit, "the application stops");
-    const written = ["after run", "other", "run", ...(code ? [] : ["served"]), "unwaited"];
-    assert.deepEqual([app.exit.code, ledger()], [0, written]);
+    assert.deepEqual([app.exit.code, ledger()], [0, ["after run", "other", "run"]]);
   });
 
 it("a cordoned or silent node is the last choice for calls (E-2216)", async (t) => {

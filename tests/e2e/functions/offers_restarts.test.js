@@ -395,7 +395,7 @@ it("lists the nodes that borrow, and names the services that an upgrade without 
   for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
   const before = await borrowers();
   await rig.push(running.a, [one], "sound", "1", "[f: []]");
-  fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace("borrow_configs: true", "borrow_configs: false"));
+  fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace("borrow_configs: true", ""));
   const { code, err } = await ctl(one, "upgrade");
   const named = [...err.matchAll(/the service (\w+) has no ready node after the upgrade.*push/g)].map((m) => m[1]);
   assert.deepEqual([code, named.sort()], [0, ["alone", "any", "listed"]]);

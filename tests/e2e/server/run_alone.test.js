@@ -93,12 +93,11 @@ describe("an application under beamgate run", () => {
     }
   });
 
-  it("is opened to all addresses with a warning, unless the address is stated", async () => {
+  it("opens an endpoint on loopback to all addresses only if --address says so", async () => {
     for (const flags of [[], ["--address", "0.0.0.0"]]) {
       const [port, variables] = [await freePort(), { ENDPOINTS: "Shop:loopback:PORT:true" }];
       const app = await start(umbrella.commands["a release"](), port, variables, { flags }).open();
-      assert.ok(await connects(port, "127.0.0.2"));
-      assert.equal(/warning.*listens only on \{127,0,0,1\}/.test(app.log()), flags.length === 0);
+      assert.equal(await connects(port, "127.0.0.2"), flags.length > 0);
       await app.end();
     }
   });
@@ -181,7 +180,7 @@ describe("an application under beamgate run", () => {
       [{ HTTPS: "1" }, /HTTPS itself on port 8443.*listen.tls_key/],
       [{ ENDPOINTS: `Shop:any:${third}:true` }, new RegExp(`port ${third} whatever PORT says`)],
     ]) {
-      const app = await start(umbrella.commands["a release"](), port, variables).open();
+      const app = await start(umbrella.commands["a release"](), port, variables, { flags: [] }).open();
       const warnings = app.lines.filter((line) => /level=warning/.test(line));
       assert.equal(warnings.length, 1, app.log());
       assert.match(warnings[0], warning);
@@ -192,7 +191,7 @@ describe("an application under beamgate run", () => {
 
   it("takes HTTP/2 beside HTTP/1.1 on a plain port (N-2171)", async () => {
     const port = await freePort();
-    const app = await start(umbrella.commands["a release"](), port, {}).open();
+    const app = await start(umbrella.commands["a release"](), port, {}, { flags: [] }).open();
     const session = http2.connect(`http://127.0.0.1:${port}`).on("error", () => {});
     const status = await new Promise((resolve) => {
       const stream = session.request({ ":path": "/" }).on("error", () => {});
