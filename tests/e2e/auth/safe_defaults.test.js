@@ -194,8 +194,8 @@ describe("presence", () => {
   it("shows what fetch/2 returns (T-006)", async () => {
     await svc.run(`defmodule Jason do
       def encode!(all), do: "{" <> Enum.map_join(all, ",", &entry/1) <> "}"
-      defp entry({key, %{metas: [meta]}}), do: ~s("\#{key}":{"metas":[{"phx_ref":"\#{meta.phx_ref}"\#{plan(meta)}}]})
-      defp plan(%{plan: %{name: name}}), do: ~s(,"plan":"\#{name}")
+      defp entry({key, %{metas: [meta]}}), do: ~s("#{key}":{"metas":[{"phx_ref":"#{meta.phx_ref}"#{plan(meta)}}]})
+      defp plan(%{plan: %{name: name}}), do: ~s(,"plan":"#{name}")
       defp plan(_), do: ""
     end`);
     await track("private:1", "invisible", "%{}");
