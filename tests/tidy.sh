@@ -14,7 +14,6 @@ say() {
 seams='
 channel_config_default    gives the tests of the edge a channel without a configuration file
 config_next_option        lets tests hold the manual and the limits against the table of options
-config_parse              lets tests read a configuration from a text
 node_selector_set_random  makes the random choice of a node repeatable
 rpc_later_count           shows that no waiting caller is left behind
 server_port               tells which port the kernel chose for port 0

@@ -349,15 +349,6 @@ bool change_set_is_deleted(const struct change_set *s, const struct change *c)
     return false;
 }
 
-uint64_t change_set_digest_of(const struct change_set *s, uint64_t subject)
-{
-    uint64_t digest = 0;
-    for (uint32_t i = 0; i < s->count; i++)
-        if (s->at[i]->topic.subject == subject)
-            digest += digest_of(s->at[i]);
-    return digest;
-}
-
 /* ---- as bytes ------------------------------------------------------------------------------------------ */
 
 struct change change_for_snapshot(const struct change_set *s, const struct change *c)

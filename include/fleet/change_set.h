@@ -104,8 +104,6 @@ uint64_t change_set_last_stamp(const struct change_set *s, uint64_t subject);
 bool change_set_has_one_version(const struct change_set *s, const struct change *c);
 /* Returns whether a deletion of its subject stands behind the change. */
 bool change_set_is_deleted(const struct change_set *s, const struct change *c);
-/* Returns a number that is the same in sets with the same changes of this subject. */
-uint64_t change_set_digest_of(const struct change_set *s, uint64_t subject);
 
 /* False if nothing is due. True says that change_set_next() has to look. */
 static inline bool change_set_is_due(const struct change_set *s)

@@ -161,8 +161,6 @@ void pull_end(struct node_pull *p, enum pull_result result);
 
 /* ---- pull_error.c ---- */
 
-/* Appends why a call failed, as the library prints the reason of a badrpc. */
-void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out);
 /* Ends the pull with the round's error. That a node is away does not replace what another one has answered. */
 void pull_fail(struct node_pull *p, const char *what, enum call_outcome outcome, struct slice value);
 /* Returns what the operator can do about the error. */

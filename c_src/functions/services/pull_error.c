@@ -6,7 +6,8 @@
 
 #include <stdio.h>
 
-void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out)
+/* Appends why a call failed, as the library prints the reason of a badrpc. */
+static void inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out)
 {
     static const char *const constant[] = {
         [CALL_TIMEOUT] = ":timeout", [CALL_NODEDOWN] = ":nodedown",   [CALL_UNREAD] = ":unread",
@@ -73,7 +74,7 @@ static void put_reason(const struct node_pull *p, enum term_shown how, struct sl
     const struct export_query q = supporter_of(p);
     const int arity = p->s->supporter_arity;
     if (!p->s->has_wrong_arity) {
-        pull_inspect_outcome(how, p->s->error_kind, value, out);
+        inspect_outcome(how, p->s->error_kind, value, out);
         return;
     }
     function_name_put(out, q.module, q.function);

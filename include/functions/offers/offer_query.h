@@ -19,12 +19,9 @@ enum offer_verdict { OFFER_HAS_IT, OFFER_REFUSES_IT, OFFER_LACKS_IT, OFFER_NO_LI
 /* Returns the offer or loan that takes precedence for the node, of both its pulled and its pushed ones. Returns NULL if
  * none is in use. */
 const struct offer *offer_of(const struct offer_service *s, const struct offer_node *n);
-/* Looks up the function in the node's offers that are in use, including a last resort. Fills in *out if the result is
- * OFFER_HAS_IT. */
-enum offer_verdict offer_find(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q,
-                              struct offer_candidate *out);
-/* Like offer_find(), but only for offers that are valid now (OFFER_COUNTS). n may be NULL. A node that has no valid
- * offer because its push was refused gives OFFER_REFUSES_IT for every function. */
+/* Looks up the function in the node's offers that are valid now (OFFER_COUNTS), and fills in *out if the result is
+ * OFFER_HAS_IT. n may be NULL. A node that has no valid offer because its push was refused gives OFFER_REFUSES_IT for
+ * every function. */
 enum offer_verdict offer_find_counting(const struct offer_service *s, const struct offer_node *n,
                                        const struct offer_query *q, struct offer_candidate *out);
 /* Fills s->candidates with each node's offer of the function, and returns their number. */
