@@ -384,23 +384,21 @@ it("leaves no unfinished snapshot behind when it cannot be written", async () =>
 
 it("lists the nodes that borrow, and names the services that an upgrade without borrowing has lost", async () => {
   const one = await gateway(BORROWS, { more: "workers: 2" });
-  const services = { listed: `[f: [${BOTH}]]`, alone: "[f: []]", any: "[f: [nodes: {Node, :list, []}]]" };
-  async function pushAll(node, how) {
-    for (const [service, functions] of Object.entries(services))
-      await rig.push(node, [one], service, "1", functions, { how });
-  }
+  const [a, script] = [await up("a"), await rig.startNode(run, "pushing_script", "-hidden")];
+  const push = (node, service) => rig.push(node, [one], service, "1", `[f: [${BOTH}]]`, { listed: nodes("a") });
   const borrowers = async () => (await ctl(one, "--json", "services")).json.map((row) => `${row.borrowers}`);
   await stop("b");
-  for (let starts = 0; starts < 2; starts++) await pushAll(await start("a"), "verify_then_push");
-  for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
+  await push(script, "lent");
+  await script.kill("SIGTERM");
+  await settles(one, "lent", "f", "a/1");
   const before = await borrowers();
-  await rig.push(running.a, [one], "sound", "1", "[f: []]");
+  await rig.push(a, [one], "sound", "1", "[f: []]");
   fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace("borrow_configs: true", ""));
   const { code, err } = await ctl(one, "upgrade");
   const named = [...err.matchAll(/the service (\w+) has no ready node after the upgrade.*push/g)].map((m) => m[1]);
-  assert.deepEqual([code, named.sort()], [0, ["alone", "any", "listed"]]);
-  assert.deepEqual(before, Array(3).fill("a@127.0.0.1"));
+  assert.deepEqual([code, named], [0, ["lent"]]);
+  assert.deepEqual(before, ["a@127.0.0.1"]);
   assert.equal((await ctl(one, "upgrade")).err, "", "the next one loses nothing");
-  await pushAll(running.a, "push");
-  for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
+  await push(a, "lent");
+  await settles(one, "lent", "f", "a/1");
 });

@@ -311,6 +311,7 @@ defmodule Phoenix.Endpoint do
 
       def host, do: config(:url)[:host]
       def url, do: to_string(%URI{scheme: "http", host: host(), port: config(:url)[:port]})
+      defoverridable url: 0
       def path(path), do: Enum.map_join(script_name(), &"/#{&1}") <> path
       def script_name, do: String.split(config(:url)[:path] || "/", "/", trim: true)
       def subscribe(topic), do: StandIn.PubSub.subscribe(topic)
