@@ -121,24 +121,27 @@ it("an answer that came in time counts, although the worker stood still beyond t
   assert.equal((await answer).body, '"paused"');
 });
 
-// The call comes first, so the kernel reports the client before the link.
-it("a call that came during a standstill waits for a new link, if the node has closed the old one", async () => {
-  const [, worker] = gateway.pids();
-  const conn = await (await Conn.open(gateway, "vsn=2.0.0&user_id=ann")).join();
+// Like the ticks of a long pause, a message lies before the link's end, so one read does not find that. A batch would
+// hide the fault, since it is written by a timer, which waits after a standstill.
+it("a call that came during a standstill waits for a new link, if the node has closed the old one", async (t) => {
+  const edit = (text) => text.replace("node:\n", "$&  call_way: spawn\n");
+  const paused = await startWorkers(run, 0, { name: "paused", edit });
+  t.after(() => paused.stop());
+  await svc.run(`Starved.push(:"${paused.node}", "1", [node()])`);
+  const conn = await (await Conn.open(paused, "vsn=2.0.0&user_id=ann")).join();
   const tell = (k) =>
     conn.send(["1", k, "api:lobby", "api", { service: "starved", request_type: "told", request_id: k, args: { k } }]);
   for (const name of ["before", "during"]) openGate(name);
-  await svc.run(`Starved.push(:"${gateway.node}", "3", [node()])`);
-  await other.kill();
   tell("before");
   await svc.waitLine(/before returns/);
-  await conn.fence();
-  process.kill(worker, "SIGSTOP");
-  tell("during");
+  await sleep(200); // The answer has been read, so the pause begins in an idle loop.
+  await paused.freeze();
   await sleep(2100);
-  assert.equal(await svc.run(`Node.disconnect(:"${gateway.node}")`), "true");
+  tell("during");
+  await svc.run(`send({:nobody, :"${paused.node}"}, :tick); Process.sleep(100)`);
+  assert.equal(await svc.run(`Node.disconnect(:"${paused.node}")`), "true");
   await sleep(100);
-  process.kill(worker, "SIGCONT");
+  paused.thaw();
   await svc.waitLine(/during runs/);
   await conn.close();
 });
