@@ -50,7 +50,7 @@ spec:
             - --pages
             # Plugs before Plug.Static do not see an asset that comes from this cache.
             - --asset-cache
-            # A pod joins the cluster before it is ready. Without this flag, it gets its share of the work from then on.
+            # A pod joins the cluster before it is ready, but gets work only once DNS lists it. That is the default here.
             - --prefer-listed
             - --name=beamgate@$(POD_IP)
             # The pod's own address serves IPv4 and IPv6 clusters alike.

@@ -79,11 +79,11 @@ struct conn {
     /* private from here on */
     bool ending, woken, calling, extended, has_borrowed;
     bool has_decrypted;
-    bool is_unread;       /* whether it is in queue->unread */
-    bool is_aside;        /* whether the TLS session lies in the side heap */
-    bool end_seen;        /* whether the poll has told of the client's end */
-    bool reset;           /* whether the socket has failed, so that nothing more can be sent or will arrive */
-    struct list leaving;  /* while it waits for its turn among a crowd that leaves */
+    bool is_unread;      /* whether it is in queue->unread */
+    bool is_aside;       /* whether the TLS session lies in the side heap */
+    bool end_seen;       /* whether the poll has told of the client's end */
+    bool reset;          /* whether the socket has failed, so that nothing more can be sent or will arrive */
+    struct list leaving; /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;
     uint64_t deadline_waited_us;     /* the part of its waits that `deadline` already allows for */
     struct buf early;                /* ciphertext that came before conn_start_tls(), and is not decrypted yet */

@@ -374,6 +374,7 @@ class Run {
     run.borrows = borrows;
     run.epmdPort = await freePort();
     run.env = { ...process.env, ERL_EPMD_PORT: String(run.epmdPort), ERL_EPMD_ADDRESS: "", HOME: run.dir };
+    delete run.env.KUBERNETES_SERVICE_HOST; // It changes a default, and CI may run in a pod.
     run.env.XDG_RUNTIME_DIR = run.dir; // for the default control socket
     run.env.XDG_CACHE_HOME = path.join(run.dir, "cache"); // for the programs that Mix builds
     delete run.env.ERL_EPMD_ADDRESS;

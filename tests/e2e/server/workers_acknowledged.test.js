@@ -77,7 +77,8 @@ it("a process that joins again after a lone worker's crash keeps its role, and g
   const more = "security: {admin_actions: [relay]}\n";
   const gateway = await startWorkers(run, 1, { name: "single", edit: withRooms, more });
   t.after(() => gateway.stop());
-  await svc.run(`Process.register(spawn(fn -> receive do: ({:relay_message, _} -> IO.puts("bot has heard")) end), :bot)`);
+  const bot = 'fn -> receive do: ({:relay_message, _} -> IO.puts("bot has heard")) end';
+  await svc.run(`Process.register(spawn(${bot}), :bot)`);
   const create = relay("single", "create_group", '"club", :private, "bot", Process.whereis(:bot)');
   assert.equal(await svc.run(create), ":ok");
   await gateway.replaceAll();
