@@ -170,7 +170,8 @@ reason(unknown) -> "it is unknown what has already stopped".
 %% An application that cannot remove one of its obstacles gains nothing by removing the others.
 -spec advice([obstacle()]) -> binary().
 advice(Obstacles) ->
-    case [Name || {children, Names} <- Obstacles, <<"Absinthe.Subscription", _/binary>> = Name <- Names] of
+    case [Name || {children, Names} <- Obstacles, Name <- Names,
+                  string:prefix(Name, "Absinthe.Subscription") =/= nomatch] of
         [] -> join("; ", lists:map(fun remedy/1, Obstacles));
         _ -> <<"change nothing: Absinthe.Subscription cannot start before its endpoint">>
     end.
