@@ -16,8 +16,6 @@ void frames_to_client(struct hosted_client *c, enum frame_type type, struct slic
 void flow_take_credit(struct hosted_client *c, size_t len);
 /* Gives the client up to so much of its window back. */
 void flow_give_credit(struct hosted_client *c, uint64_t credit);
-/* Returns how much of its window a process spends on a frame to the client. */
-uint32_t flow_frame_cost(size_t len);
 /* Counts a frame to the client, for which the node gets credit once it is written. */
 void flow_count_frame(struct hosted_client *c, size_t len);
 /* Counts and logs a message that no node will get, if it is a push. */

@@ -127,14 +127,9 @@ static void report_written(struct timer *t)
         flow_look_later(c, report_written);
 }
 
-uint32_t flow_frame_cost(size_t len)
-{
-    return (uint32_t)len + OUT_FRAME_COST;
-}
-
 void flow_count_frame(struct hosted_client *c, size_t len)
 {
-    c->unwritten += flow_frame_cost(len);
+    c->unwritten += (uint32_t)len + OUT_FRAME_COST;
     if (c->unwritten >= 2 * OUT_CREDIT && !timer_armed(&c->x.timer))
         report_written(&c->x.timer);
 }
