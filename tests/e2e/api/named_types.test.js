@@ -1,4 +1,4 @@
-// With requests.named_types and requests.typed_errors, generated clients know structs, items of streams and errors.
+// Generated clients know structs, items of streams and errors.
 // @slow type-checks several clients; `generated_client` has the usual one
 // @posix
 "use strict";
