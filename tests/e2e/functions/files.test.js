@@ -103,7 +103,7 @@ for (const host of [NEAR, FAR]) {
     assert.equal((await read(await get(await exportUrl({ kind: "lines", count: 0 }), host))).text, "");
   });
 
-  it(`fails a download by ${host} whose export crashes, and stops an export whose client leaves`, async () => {
+  it(`fails a download by ${host} whose export crashes, and stops if its client leaves (F-1636)`, async () => {
     await assert.rejects(async () => read(await get(await exportUrl({ kind: "fails", count: 700 }), host)), /aborted/);
     assert.equal((await read(await get(await exportUrl({ kind: "missing" }), host))).status, 404);
     const closed = await count("closed");
