@@ -250,7 +250,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() },
     assert.ok(burst.some(([status]) => status === 429));
   });
 
-  it("a browser and a script with an API token send and save files, which the log and LiveDashboard show", async (t) => {
+  it("a browser and an API token send and save files, which the log and LiveDashboard show", async (t) => {
     addTickets(app);
     const { dev } = await startDev(t);
     const types = () => fs.readFileSync(`${app.dir}/assets/js/beamgate.ts`, "utf8");
@@ -297,7 +297,8 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() },
     assert.equal((await curl("posts/list"))[0], 401);
     const upload = 'api.attempt("tickets/attach", { id: 1, file: { name: "a", type: "", size: 1 } })';
     const ada = await logIn(t, "ada@example.com");
-    assert.match(await ada.evaluate(`${upload}.then(({ error }) => error.details.upload_url)`), /^https:\/\/localhost\//);
+    const url = await ada.evaluate(`${upload}.then(({ error }) => error.details.upload_url)`);
+    assert.match(url, /^https:\/\/localhost\//);
     const hasLogIn = "IO.inspect(Shop.Accounts.Caller.__info__(:functions)[:log_in])";
     assert.equal(await app.succeeds(`bin/shop rpc '${hasLogIn}'`, ...release), "nil");
   });

@@ -64,7 +64,8 @@ const TEST = `  test "the manual's files, and a role by as/1" do
     agent = Shop.AccountsFixtures.user_fixture(email: "agent@example.com")
 ${block("files.md", "elixir", "build_conn").replace("get(", "get.(")}
     assert {:ok, _} = call("tickets", "export", %{}, as(Shop.Accounts.Scope.for_user(agent)))
-    assert {:error, %{code: "permission_denied"}} = call("tickets", "export", %{}, as(Shop.Accounts.Scope.for_user(ada)))
+    customer = as(Shop.Accounts.Scope.for_user(ada))
+    assert {:error, %{code: "permission_denied"}} = call("tickets", "export", %{}, customer)
   end
 
 `;
@@ -100,8 +101,8 @@ function addTickets(app) {
 
 const checkTickets = (app) =>
   app.succeeds(
-    `${ROOT}/node_modules/.bin/tsc --strict --noEmit --skipLibCheck --target es2022 --module preserve --types phoenix ` +
-      "assets/js/tickets.ts",
+    `${ROOT}/node_modules/.bin/tsc --strict --noEmit --skipLibCheck --target es2022 --module preserve ` +
+      "--types phoenix assets/js/tickets.ts",
   );
 
 // Runs the manual's two lines in an agent's page, over a slow network: first aborted, and then to their end.
