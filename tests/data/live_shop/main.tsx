@@ -1,14 +1,16 @@
 // The React page of live_phoenix.test.js. It runs in StrictMode, and with TanStack's defaults unless a test sets others.
 import { QueryClientProvider, hydrate, useMutation, useQuery } from "@tanstack/react-query";
-import { useSuspenseQueries, useSuspenseQuery } from "@tanstack/react-query";
+import { skipToken, useSuspenseQueries, useSuspenseQuery } from "@tanstack/react-query";
 import { Component, StrictMode, Suspense, type ReactNode } from "react";
 import { createRoot, hydrateRoot } from "react-dom/client";
 import { api, connect, live, logIn, mutation, queries, query } from "./api";
+import { Feed } from "./feed";
 import { liveQuery } from "./live-query";
 import { Posts } from "./posts";
 import { useRename } from "./rename";
 import { ReactList } from "./rendered";
 import { describe, titles } from "./texts";
+import { Upload } from "./upload";
 
 type Props = { ids: number[] };
 
@@ -33,6 +35,20 @@ function Row({ id }: { id: number }) {
 function Rows({ ids }: Props) {
   Object.assign(window, { update: useMutation(mutation("posts/update")).mutateAsync });
   return ids.map((id, index) => <Row key={index} id={id} />);
+}
+
+function Chosen({ ids: [id] }: Props) {
+  return <p>{describe(useQuery(live("posts/get", id ? { id } : skipToken)), (post) => post.title)}</p>;
+}
+
+function FeedAndUpload() {
+  return [<Feed key="feed" />, <Upload key="upload" />];
+}
+
+// Is only compiled.
+export function useWrite() {
+  // @ts-expect-error: the function has `read_only: false`.
+  return useQuery(query("feed/import_titles", skipToken));
 }
 
 function Suspended({ ids: [id] }: Props) {
@@ -61,7 +77,7 @@ class Boundary extends Component<{ children: ReactNode }> {
   }
 }
 
-const VIEWS = { List, Fetched, Rows, Suspended, Pasted, Posts, Away: () => <p>away</p> };
+const VIEWS = { List, Fetched, Rows, Chosen, Feed, FeedAndUpload, Suspended, Pasted, Posts, Away: () => <p>away</p> };
 const main = document.querySelector("main")!;
 let root: ReturnType<typeof createRoot> | undefined;
 
@@ -87,5 +103,6 @@ function takeOver(html: string, state: object) {
   hydrateRoot(main, <ReactList live={live} queries={queries} />);
 }
 
+const rehydrate = (state: object) => hydrate(queries, state);
 const load = async () => titles(await queries.ensureQueryData(live("posts/list")));
-Object.assign(window, { api, load, logIn, queries, takeOver, view, started: connect() });
+Object.assign(window, { api, load, logIn, queries, rehydrate, takeOver, view, started: connect() });

@@ -1,9 +1,9 @@
 // The Vue page of live_phoenix.test.js, with the views that it shares with main.tsx.
-import { VueQueryPlugin, hydrate, useMutation, useQuery } from "@tanstack/vue-query";
+import { VueQueryPlugin, hydrate, skipToken, useInfiniteQuery, useMutation, useQuery } from "@tanstack/vue-query";
 import { computed, createApp, createSSRApp, defineComponent, h, reactive, shallowRef, type Component } from "vue";
 import { vueList } from "../rendered";
 import { describe, titles } from "../texts";
-import { connect, live, logIn, mutation, queries, query } from "./api";
+import { connect, infinite, live, logIn, mutation, queries, query } from "./api";
 import { useRename } from "./rename";
 
 const List = defineComponent(() => {
@@ -35,7 +35,19 @@ const Rows = defineComponent(() => {
   return () => shown.value.ids.map((id) => h(Row, { id }));
 });
 
-const VIEWS: Record<string, Component> = { List, Fetched, Rows, Away: () => h("p", "away") };
+const Chosen = defineComponent(() => {
+  const args = computed(() => (shown.value.ids[0] ? { id: shown.value.ids[0] } : skipToken));
+  const post = reactive(useQuery(computed(() => live("posts/get", args.value))));
+  return () => h("p", describe(post, ({ title }) => title));
+});
+
+const Feed = defineComponent(() => {
+  const feed = reactive(useInfiniteQuery(infinite("feed/page", {}, (page) => page.next)));
+  const more = () => feed.hasNextPage && h("button", { onClick: () => feed.fetchNextPage() }, "More");
+  return () => [feed.data?.pages.flatMap((page) => page.posts.map(({ title }) => title)).join(""), more()];
+});
+
+const VIEWS: Record<string, Component> = { List, Fetched, Rows, Chosen, Feed, Away: () => h("p", "away") };
 const shown = shallowRef({ name: "", ids: [] as number[] });
 const main = document.querySelector("main")!;
 
@@ -51,5 +63,6 @@ function takeOver(html: string, state: object) {
   createSSRApp(vueList(live)).use(VueQueryPlugin, { queryClient: queries }).mount(main);
 }
 
+const rehydrate = (state: object) => hydrate(queries, state);
 const load = async () => titles(await queries.ensureQueryData(live("posts/list")));
-Object.assign(window, { load, logIn, queries, takeOver, view, started: connect() });
+Object.assign(window, { load, logIn, queries, rehydrate, takeOver, view, started: connect() });

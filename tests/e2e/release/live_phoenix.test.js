@@ -1,5 +1,6 @@
 // Live results in a generated Phoenix application, with Ecto's default pool and PostgreSQL: 500 followers of one list,
-// and the recipes of docs/live.md with the real Vite, React, Vue and TanStack Query. Each case needs the earlier ones.
+// and the code of docs/live.md and docs/single-page.md with the real Vite, React, Vue and TanStack Query. Each case
+// needs the earlier ones.
 // @slow needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");

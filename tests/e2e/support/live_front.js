@@ -5,7 +5,7 @@ const fs = require("node:fs");
 const { ROOT, eventually, freePort } = require("../harness");
 const { launchBrowser } = require("./browser");
 const install = require("./clients/install");
-const { PAGE, WAIT_MS, fixture } = require("./live_shop");
+const { GUIDE, PAGE, WAIT_MS, fixture } = require("./live_shop");
 const { block, fill, output, start, write } = require("./manual");
 
 const TYPED_PACKAGES = ["phoenix", "react", "react-dom"].flatMap((name) => [name, `@types/${name}`]);
@@ -14,7 +14,8 @@ const ENTRIES = { React: "main.tsx", Vue: "vue/main.ts", lists: "lists.ts" };
 const TYPE_CHECK = "--strict --noEmit --skipLibCheck --target es2022 --module preserve --jsx react-jsx";
 
 function sourceFiles(port, client) {
-  const [api, rename] = ["// api.ts", "// rename.ts"].map((name) => block(PAGE, "ts", name));
+  const [api, rename] = [block(GUIDE, "ts", "// api.ts"), block(PAGE, "ts", "// rename.ts")];
+  const components = ["posts.tsx", "feed.tsx", "upload.tsx"];
   const forVue = { "react-query": "vue-query" };
   const copied = ["main.tsx", "live-query.ts", "rendered.tsx", "server.tsx", "texts.ts"];
   const html = (entry) => `<main></main><script type="module" src="/${entry}"></script>`;
@@ -23,11 +24,11 @@ function sourceFiles(port, client) {
     ...Object.fromEntries(Object.entries(ENTRIES).map(([name, entry]) => [`${name}.html`, html(entry)])),
     "package.json": '{"type": "module"}',
     "tsconfig.json": '{"compilerOptions": {"jsx": "react-jsx"}}',
-    "vite.config.js": fill(block(PAGE, "js"), { "localhost:4000": `127.0.0.1:${port}` }),
+    "vite.config.js": fill(block(GUIDE, "js"), { "localhost:4000": `127.0.0.1:${port}` }),
     "beamgate.ts": client,
     "api.ts": api,
     "rename.ts": rename,
-    "posts.tsx": block(PAGE, "tsx", "// posts.tsx"),
+    ...Object.fromEntries(components.map((name) => [name, block(GUIDE, "tsx", `// ${name}`)])),
     "lists.ts": fixture("lists.ts") + block(PAGE, "ts", "front.join") + block(PAGE, "ts", "followArchive"),
     "vue/main.ts": fixture("vue.ts"),
     "vue/api.ts": fill(api, { ...forVue, "./beamgate": "../beamgate" }),

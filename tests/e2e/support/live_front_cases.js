@@ -143,6 +143,32 @@ function describeAdapter(framework) {
     await author.hasStreams(0);
   });
 
+  browserCase("waits with skipToken, and shows a permanent error after one call (F-8547, F-8548)", async (t) => {
+    const { author, tab } = await open(t, ["a"]);
+    await tab.run("view", "Chosen", []);
+    await tab.says("loading");
+    await tab.run("view", "Chosen", [2_000_000]);
+    await tab.says("failed: not_found");
+    assert.equal(tab.calls(), 1);
+    await tab.run("view", "Chosen", author.ids);
+    await tab.says("a");
+    await author.hasStreams(1);
+    await tab.run("view", "Chosen", []);
+    await author.hasStreams(0);
+  });
+
+  browserCase("loads a list page by page (F-8546)", async (t) => {
+    const titles = Array.from({ length: 41 }, (_, n) => `${n},`);
+    const { tab } = await open(t, titles);
+    await tab.run("view", "Feed");
+    for (const count of [20, 40]) {
+      await tab.says(`${titles.slice(0, count).join("")}More`);
+      await tab.page.click("button");
+    }
+    await tab.says(titles.join(""));
+    assert.deepEqual([tab.calls(), tab.errors], [3, []]);
+  });
+
   browserCase("says that its data is stale during an outage, and recovers (F-8542)", async (t) => {
     const { author, tab } = await open(t, ["a"]);
     await tab.run("view", "List");
@@ -191,6 +217,12 @@ function describeAdapter(framework) {
     await tab.run("takeOver", html, JSON.parse(JSON.stringify(state)));
     await tab.says("[a,b]");
     assert.deepEqual([await tab.shown(), tab.calls(), tab.errors], [["[a]", "[a,b]"], 2, []]);
+
+    // A navigation brings the old result again, from a server whose clock is ahead (F-8545).
+    state.queries[0].state.dataUpdatedAt = Date.now() + 5000;
+    await tab.run("rehydrate", JSON.parse(JSON.stringify(state)));
+    await eventually(() => tab.calls() === 3, "a reload");
+    await tab.says("[a,b]");
   });
 }
 
@@ -203,6 +235,21 @@ function describeReactOnly() {
     await tab.page.fill("input", "b");
     await tab.page.click("button");
     await tab.says("abAdd");
+  });
+
+  browserCase("uploads a file by the manual's component, and gets a changeset's issues (F-5817, F-5818)", async (t) => {
+    const { tab } = await openAsAuthor(t, "React", ["a"]);
+    const text = `b${" ".repeat(3_000_000)}\nc`;
+    await tab.run("view", "FeedAndUpload");
+    await tab.says("a");
+    await tab.page.setInputFiles("input", { name: "b.json", mimeType: "application/json", buffer: Buffer.from(text) });
+    await tab.says("abc");
+    assert.equal(await tab.page.getAttribute("progress", "value"), "1");
+    const issues = await tab.page.evaluate(async () => {
+      const { error } = await globalThis.api.attempt("posts/create", { attrs: { title: "" } });
+      return error.fieldIssues;
+    });
+    assert.deepEqual(issues, { title: [{ code: "required", message: "can't be blank", params: {} }] });
   });
 
   browserCase("logs in by the manual's function after a logout, which has made its CSRF token invalid", async (t) => {

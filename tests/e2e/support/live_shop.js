@@ -13,8 +13,9 @@ const { block, fill, read, write } = require("./manual");
 const { startLine } = require("./till");
 
 const PAGE = "live.md";
+const GUIDE = "single-page.md";
 const NODES = "[old@127.0.0.1, new@127.0.0.1]";
-const MODULES = { posts: "PostAPI", front: "FrontAPI", crowd: "CrowdAPI", archive: "ArchiveAPI" };
+const MODULES = { posts: "PostAPI", front: "FrontAPI", crowd: "CrowdAPI", archive: "ArchiveAPI", feed: "FeedAPI" };
 const WAIT_MS = 300000;
 
 const fixture = (name) => fs.readFileSync(`${ROOT}/tests/data/live_shop/${name}`, "utf8");
@@ -30,8 +31,10 @@ class LiveShop extends GuideApp {
     const posts = block(PAGE, "elixir", "PostAPI").replace(/end\n$/, `${functions}end\n`);
     const hideSecrets = { "^scope.user.id": '^scope.user.id and not like(p.title, "secret%")' };
     const archive = fill(block(PAGE, "elixir", "ArchiveAPI"), hideSecrets);
-    write(this.dir, "lib/manual.ex", posts + archive + block(PAGE, "elixir", "CsrfController"));
-    const routes = `${/`(get .*?)`/.exec(read(PAGE))[1]}\nget "/crowd/:action", CrowdController, :run\n`;
+    write(this.dir, "lib/manual.ex", posts + archive);
+    write(this.dir, "lib/guide.ex", block(GUIDE, "elixir", "CsrfController") + block(GUIDE, "elixir", "FeedAPI"));
+    this.edit("lib/shop_web/endpoint.ex", "plug Plug.Parsers", `${/`(plug .*?)`/.exec(read(GUIDE))[1]}\n$&`);
+    const routes = `${/`(get .*?)`/.exec(read(GUIDE))[1]}\nget "/crowd/:action", CrowdController, :run\n`;
     this.edit("lib/shop_web/router.ex", 'get "/", ', `${routes}$&`);
     // The pool keeps its size and its queue. The rest is as in production.
     const port = 'String.to_integer(System.get_env("DATABASE_PORT", "5432"))';
@@ -106,4 +109,4 @@ async function signUp(node, port, params, { polls = false } = {}) {
   return { socket, channel };
 }
 
-module.exports = { LiveShop, PAGE, WAIT_MS, act, fixture, signUp };
+module.exports = { GUIDE, LiveShop, PAGE, WAIT_MS, act, fixture, signUp };
