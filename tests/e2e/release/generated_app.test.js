@@ -227,7 +227,7 @@ it("F-240: types and tests take the file", async () => {
 
 it("F-245: a release packs the file, and fails if that lacks a service or a service would offer nothing", async () => {
   edit(cwd, "mix.exs", /copy\/1\], strip_beams: .*/, "copy/1, :tar]]");
-  const refusal = await fails("release", "prod");
+  const refusal = (await fails("release", "prod")).replaceAll("  mix| ", "");
   assert.match(refusal, UNLISTED);
   edit(cwd, FILE, /^services:\n/m, (head) => `${head}${/^ {2}- \{service: "info".*/m.exec(refusal)[0]}\n`);
   const printed = await succeeds("release --overwrite", "prod");
