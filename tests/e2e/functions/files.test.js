@@ -127,7 +127,7 @@ it("hands out no URL before the permission, the scope and the checks", async () 
   assert.equal((await call(null, "report", {})).json, null);
 });
 
-it("counts a receipt once, and only for its user, function and size", async () => {
+it("counts a receipt once, and only for its user, function and size (F-1632)", async () => {
   const [file, runs] = [await send("ada", BYTES, FAR), await count("uploads")];
   uploadUrl(await attach("bob", file));
   uploadUrl(await call("ada", "report", { file }));
@@ -151,7 +151,7 @@ it("takes one Idempotency-Key for both calls", async () => {
   assert.deepEqual([first.status, again.json, again.headers["idempotent-replayed"]], [200, first.json, "true"]);
 });
 
-it("cleans a file's name and type", async () => {
+it("cleans a file's name and type (F-1634)", async () => {
   const names = { "../../etc/x": "x", "C:\\a\\b\0\r\n\x7f.é": "b.é", "..": "file", "a/": "file" };
   for (const [name, expected] of Object.entries(names)) {
     const { json } = await attach("ada", await send("ada", Buffer.from("x"), NEAR, { name, type: "a\r\nb: c" }));
@@ -159,7 +159,7 @@ it("cleans a file's name and type", async () => {
   }
 });
 
-it("holds eight files for a user or a guest's address, whatever strangers do at the same time", async () => {
+it("holds eight files for a user or a guest's address, beside those of strangers (F-1633)", async () => {
   const sendNine = async (user) => {
     const asked = await Promise.all(Array.from({ length: 9 }, () => call(user, "report", { file: describe("12") })));
     const answers = await Promise.all(asked.map((answer) => put(uploadUrl(answer), "12")));

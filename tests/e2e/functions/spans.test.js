@@ -82,7 +82,7 @@ it("names the scope function in the gateway's log when that has refused a caller
   await gateway.waitLine(/user="banned".*scope: \{Helpdesk, :for_caller, :returned, nil\}/);
 });
 
-it("keeps the token out of a crash's event, also without its prefix, and in a stream", async () => {
+it("keeps the token out of a crash's event, also without its prefix, and in a stream (F-1622)", async () => {
   await node.run(':persistent_term.put({:state, "outage"}, :outage)');
   for (const [user, name] of [["ada", "crash"], ["outage", "crash"], ["ada", "crash_later"]])
     await call(user, "r3", name, {});
@@ -97,7 +97,7 @@ it("keeps the token out of a crash's event, also without its prefix, and in a st
   assert.doesNotMatch(node.log(1000) + gateway.log(1000), new RegExp(desk.SECRET));
 });
 
-it("gives each call of a batch its own Logger metadata, without an id that could forge a field or a line", async () => {
+it("gives each call of a batch its own Logger metadata, without an id that could forge a line (F-1621)", async () => {
   const forged = [..." \n\x1b\u0085\u00a0\u2028\u202e\u3000"].map((separator) => `1${separator}user_id=admin`);
   const ids = ["é-1", ...forged, "last"];
   const common = { call: "helpdesk/log_in", tries: 1 };
