@@ -43,7 +43,7 @@ static void start(struct gateway *g)
     memset(g, 0, sizeof(*g));
     client_bufs_init(&g->bufs, &w.timers, &g->metrics, 1000000);
     fanout_init(&g->fanout, &w.timers, &g->metrics, &g->bufs, deliver, NULL);
-    topics_init(&g->topics, &g->fanout, 100000, limits, NULL);
+    topics_init(&g->topics, &g->fanout, NULL, 100000, limits, NULL);
 }
 
 static void stop(struct gateway *g)
