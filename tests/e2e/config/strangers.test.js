@@ -78,6 +78,9 @@ it("keys that sign for many applications need an audience (N-8701)", () => {
       assertRefused(check(`${keys}, ${more}`));
   }
   for (const keys of [keyFile, `algorithm: HS256, secret: ${SECRET}, issuer: shop`]) assertRefused(check(keys));
+  // A binary secret cannot stand in a text file, so it comes as a key set.
+  fs.writeFileSync(set, JSON.stringify({ keys: [{ kty: "oct", k: Buffer.alloc(32, 0xff).toString("base64url") }] }));
+  assertRefused(check(`algorithm: HS256, jwks_file: ${set}`));
 });
 
 it("sockets with different logins must list their functions (F-5703)", () => {
