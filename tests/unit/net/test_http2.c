@@ -348,7 +348,7 @@ static void a_request_that_crosses_the_first_goaway_is_served(void **state)
 
 static void cross_the_end_of_an_idle_connection(void)
 {
-    pass(11ULL * SECOND);
+    pass(76ULL * SECOND);
     WAIT_FOR(heard(NGHTTP2_PING, 0).count);
     request(1, END | WHOLE, "POST", "/", "");
     flush();
@@ -465,10 +465,10 @@ static void a_request_that_the_last_goaway_refuses_never_starts(void **state)
     assert_int_equal(w.count, 0);
 }
 
-static void an_idle_connection_is_closed_early_in_spite_of_pings(void **state)
+static void an_idle_connection_is_closed_in_spite_of_pings(void **state)
 {
     (void)state;
-    pass(9ULL * SECOND);
+    pass(74ULL * SECOND);
     frame(NGHTTP2_PING, 0, 0, "12345678", 8);
     flush();
     assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 0);
@@ -482,7 +482,7 @@ static void a_request_that_is_answered_at_once_begins_the_idle_time_anew(void **
 {
     (void)state;
     for (uint32_t id = 1; id < 7; id += 2) {
-        pass(6ULL * SECOND);
+        pass(40ULL * SECOND);
         request(id, END | WHOLE, "GET", "/own", "");
         flush();
         assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 0);
@@ -533,7 +533,7 @@ int main(void)
         CASE(one_that_has_just_been_used_does_not),
         CASE(a_connection_whose_response_is_under_way_does_not_give_way),
         CASE(a_request_that_the_last_goaway_refuses_never_starts),
-        CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
+        CASE(an_idle_connection_is_closed_in_spite_of_pings),
         CASE(a_request_that_is_answered_at_once_begins_the_idle_time_anew),
         cmocka_unit_test_setup_teardown(the_idle_time_can_be_raised, greet_patiently, stop),
     };
