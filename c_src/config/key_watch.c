@@ -39,7 +39,7 @@ struct key_watch {
     uv_mutex_t ctx_lock; /* held by the thread while it uses ctx */
     struct buf paths;    /* each with its terminator */
     struct buf name;
-    uint32_t interval_ms;
+    bool is_followed; /* false if a file is a pipe, which only reloads read */
     uv_timer_t timer;
     bool is_timer_closed;
     enum job_state job_state;
@@ -117,7 +117,7 @@ static void look_in(struct key_watch *w, uint32_t delay_ms)
 {
     if (w->job_state == JOB_RUNNING)
         w->job_state = JOB_OUTDATED;
-    else if (w->job_state == JOB_NONE && w->interval_ms)
+    else if (w->job_state == JOB_NONE && w->is_followed)
         uv_timer_start(&w->timer, on_due, delay_ms, 0);
 }
 
@@ -154,7 +154,7 @@ static void end_job(struct key_watch *w)
     } else {
         w->trusts_next_read = false;
         w->is_settled = w->is_settled || w->change_state != CHANGE_SEEN_ONCE;
-        look_in(w, w->in_use.len ? w->interval_ms : FIRST_FILE_INTERVAL_MS);
+        look_in(w, w->in_use.len ? KEY_WATCH_INTERVAL_MS : FIRST_FILE_INTERVAL_MS);
     }
 }
 
@@ -256,7 +256,7 @@ void key_watch_now(struct key_watch *w)
 /* The content is noted before it is loaded, so a change in between is noticed later. */
 const void *key_watch_prepare(struct key_watch *w, struct err *e)
 {
-    if (w->interval_ms)
+    if (w->is_followed)
         read_files(w, &w->prepared_files, e);
     w->prepared_keys = w->kind->load(w->ctx, e);
     return w->prepared_keys;
@@ -283,7 +283,7 @@ struct key_watch_status key_watch_status(const struct key_watch *w)
     return (struct key_watch_status){.kind = w->kind,
                                      .name = buf_slice(&w->name),
                                      .problem = w->problem.text[0] ? w->problem.text : NULL,
-                                     .is_followed = w->interval_ms > 0,
+                                     .is_followed = w->is_followed,
                                      .is_settled = w->is_settled,
                                      .files = buf_slice(&w->in_use),
                                      .loaded_us = w->loaded_us};
@@ -329,7 +329,7 @@ static void add_path(struct key_watch *w, const char *path)
     buf_add(&w->paths, path, strlen(path) + 1);
     buf_printf(&w->name, "%s%s", w->name.len ? ", " : "", path);
     if (is_pipe(path))
-        w->interval_ms = 0;
+        w->is_followed = false;
 }
 
 struct key_watch *key_watch_new(struct key_watches *watches, const struct key_watch_options *o)
@@ -344,7 +344,7 @@ struct key_watch *key_watch_new(struct key_watches *watches, const struct key_wa
     w->metrics = watches->metrics;
     w->kind = o->kind;
     w->ctx = o->ctx;
-    w->interval_ms = o->interval_ms;
+    w->is_followed = true;
     w->is_settled = true;
     w->loaded_us = clock_now_us();
     uv_timer_init(watches->loop, &w->timer);
@@ -356,7 +356,7 @@ struct key_watch *key_watch_new(struct key_watches *watches, const struct key_wa
         key_watch_free(w);
         return NULL;
     }
-    if (w->interval_ms)
+    if (w->is_followed)
         read_files(w, &first, &why);
     w->in_use = first.files;
     look_in(w, 0);

@@ -316,7 +316,7 @@ static bool watch_ca(struct certificate *c)
                                          .load = load_ca,
                                          .take = take_ca,
                                          .free = free_context};
-    const struct key_watch_options o = {&kind, c, &c->options.ca, 1, KEY_WATCH_INTERVAL_MS};
+    const struct key_watch_options o = {&kind, c, &c->options.ca, 1};
     c->ca_watch = c->options.ca ? key_watch_new(&c->server->key_watches, &o) : NULL;
     return c->ca_watch || !c->options.ca;
 }
@@ -333,7 +333,7 @@ static struct tls_context *add(struct server *s, const struct tls_options *o, co
                                          .free = free_context};
     struct certificate *c = &s->certificates[s->certificates_count++];
     const char *paths[] = {o->certificate, strcmp(o->key, o->certificate) != 0 ? o->key : NULL};
-    const struct key_watch_options watch = {&kind, c, paths, ARRAY_SIZE(paths), KEY_WATCH_INTERVAL_MS};
+    const struct key_watch_options watch = {&kind, c, paths, ARRAY_SIZE(paths)};
     *c = (struct certificate){.server = s, .options = *o, .listener = listener};
     c->watch = key_watch_new(&s->key_watches, &watch);
     if (!c->watch || !watch_ca(c))

@@ -41,7 +41,6 @@ struct key_watch_options {
     void *ctx;
     const char *const *paths; /* the files that belong together, which are copied; NULL entries are skipped */
     uint32_t paths_count;
-    uint32_t interval_ms; /* the time between two reads; 0 if only reloads read the files */
 };
 
 /* Assumes that the files' present content is in use, so the caller loads its first keys afterwards. Files among which

@@ -4,14 +4,13 @@
  *
  *   {group, Id, Type, Fleeting, Created, Deleted}
  *   {member, Group, User, Status, Admin, Unbound, JoinedAt, Stamp, Ends, Since}
- *   {kept, Group, User, Seconds}    in a report, behind a member whose gateway has gone (R-119); 0.2 passes over it
+ *   {kept, Group, User, Seconds}    in a report, behind a member whose gateway has gone (R-119)
  *
  * A stamp is {Counter, Gateway}. Ends are the member's connections on the gateway that tells, and Since its counter when the
  * newest was made.
  *
- * In a list, the origin of its group stands before each record, as a number. Gateways of version 0.1 pass over it, send
- * none, and have one group for an id. They also pass over {Record}, the form for a group of clients while the application
- * has one of the same id: they would take its deletion for that of the application's (R-108).
+ * In a list, the origin of its group stands before each record, as a number. A record may also come as {Record}, as
+ * release 1.3 sends it.
  */
 #include "relay_internal.h"
 
@@ -31,17 +30,9 @@ static void put_stamp(const struct relay *r, struct relay_stamp s, struct buf *o
 
 enum { TERMS_OF_RECORD = 2 }; /* its origin, and itself */
 
-static void put_origin(const struct relay *r, const struct relay_group *g, struct buf *out)
-{
-    const struct relay_group *wins = relay_find(r, relay_group_id(g), RELAY_BY_APPLICATION);
-    term_put_uint(out, g->origin);
-    if (g->origin != RELAY_BY_APPLICATION && wins && wins->there)
-        term_put_tuple(out, 1);
-}
-
 static void put_group(const struct relay *r, const struct relay_group *g, struct buf *out)
 {
-    put_origin(r, g, out);
+    term_put_uint(out, g->origin);
     term_put_tagged(out, "group", 6);
     term_put_binary(out, relay_group_id(g));
     term_put_uint(out, g->type);
@@ -52,7 +43,7 @@ static void put_group(const struct relay *r, const struct relay_group *g, struct
 
 static void put_member(const struct relay *r, const struct relay_member *m, struct buf *out)
 {
-    put_origin(r, m->group, out);
+    term_put_uint(out, m->group->origin);
     term_put_tagged(out, "member", 10);
     term_put_binary(out, relay_group_id(m->group));
     term_put_binary(out, relay_user(m));
@@ -71,7 +62,7 @@ static bool put_kept(const struct relay *r, const struct relay_member *m, struct
     uint32_t for_s = m->there ? relay_kept_for(r, m) : 0;
     if (for_s == 0)
         return false;
-    put_origin(r, m->group, out);
+    term_put_uint(out, m->group->origin);
     term_put_tagged(out, "kept", 4);
     term_put_binary(out, relay_group_id(m->group));
     term_put_binary(out, relay_user(m));
@@ -154,30 +145,6 @@ static int read_id(struct term_reader *t, struct slice *id)
     return term_read_binary(t, id) == BG_OK && id->len <= RELAY_TEXT_MAX ? BG_OK : BG_EINVAL;
 }
 
-static bool was_created_at(const struct relay *r, const struct relay_group *g, struct relay_stamp when)
-{
-    return g && !relay_is_later(r, g->created, when) && !relay_is_later(r, when, g->created);
-}
-
-/* The origin of a group that is told without one. */
-static enum relay_origin origin_of_group(const struct relay *r, struct slice id, struct relay_stamp created, bool fleeting)
-{
-    const struct relay_group *g = relay_find(r, id, RELAY_BY_JOIN);
-    if (was_created_at(r, g, created))
-        return g->origin;
-    if (was_created_at(r, relay_find(r, id, RELAY_BY_APPLICATION), created))
-        return RELAY_BY_APPLICATION;
-    return fleeting && !r->o.delete_empty ? RELAY_BY_JOIN : RELAY_BY_APPLICATION;
-}
-
-/* The same for a member: a gateway that tells no origin has the group that was created last. */
-static enum relay_origin origin_of_member(const struct relay *r, struct slice id)
-{
-    const struct relay_group *a = relay_find(r, id, RELAY_BY_APPLICATION), *c = relay_find(r, id, RELAY_BY_JOIN);
-    return a && (!c || relay_is_later(r, a->created, c->created)) ? RELAY_BY_APPLICATION : RELAY_BY_JOIN;
-}
-
-/* origin: RELAY_ORIGINS when none was told, here and for a member. */
 static int take_group(struct relay *r, enum relay_origin origin, struct term_reader *t)
 {
     struct slice id;
@@ -191,8 +158,6 @@ static int take_group(struct relay *r, enum relay_origin origin, struct term_rea
         rc = read_stamp(r, t, &deleted);
     if (rc != BG_OK)
         return rc;
-    if (origin == RELAY_ORIGINS)
-        origin = origin_of_group(r, id, created, fleeting == 1);
     struct relay_group *g = relay_group_record(r, id, origin);
     if (g)
         g = relay_group_deleted(r, g, deleted);
@@ -232,7 +197,7 @@ static int take_member(struct relay *r, uint16_t from, enum relay_origin origin,
     if (rc != BG_OK || read_number(t, UINT32_MAX / RELAY_GATEWAYS_MAX, &ends) != BG_OK ||
         read_number(t, counter_max, &since) != BG_OK)
         return rc != BG_OK ? rc : BG_EINVAL;
-    struct relay_group *g = relay_group_record(r, group, origin == RELAY_ORIGINS ? origin_of_member(r, group) : origin);
+    struct relay_group *g = relay_group_record(r, group, origin);
     struct relay_member *m = g ? relay_member_record(r, g, user) : NULL;
     if (!m)
         return BG_ELIMIT;
@@ -295,7 +260,7 @@ int relay_take(struct relay *r, struct slice gateway, struct slice records)
             origin = (enum relay_origin)number;
             continue;
         }
-        rc = take_record(r, from, origin, record);
+        rc = origin == RELAY_ORIGINS ? BG_EINVAL : take_record(r, from, origin, record);
         origin = RELAY_ORIGINS;
         if (rc != BG_OK)
             metric_inc(r->o.metrics, METRIC_RELAY_RECORDS_DROPPED);

@@ -6,11 +6,11 @@
 #include "base/text.h"
 #include "ctl_print.h"
 
-/* Returns NULL if the service has a node, and for a release before 0.8.0, which does not tell who borrows. */
+/* Returns NULL if the service has a node. */
 static const char *why_unserved(const json_t *row)
 {
     const json_t *borrowers = json_object_get(row, "borrowers");
-    if (!borrowers || json_array_size(borrowers) > 0 || json_array_size(json_object_get(row, "ready_nodes")) > 0)
+    if (json_array_size(borrowers) > 0 || json_array_size(json_object_get(row, "ready_nodes")) > 0)
         return NULL;
     return json_string_value(json_array_get(json_object_get(row, "troubles"), 0));
 }

@@ -75,7 +75,7 @@ static bool watch_key_file(struct key_file *file)
                                          .take = take_keys,
                                          .free = free_keys};
     const char *path = auth_keys_file(file->settings);
-    const struct key_watch_options o = {&kind, file, &path, 1, KEY_WATCH_INTERVAL_MS};
+    const struct key_watch_options o = {&kind, file, &path, 1};
     file->watch = path ? key_watch_new(&file->server->key_watches, &o) : NULL;
     return file->watch || !path;
 }
@@ -148,7 +148,7 @@ static bool watch_secrets(struct method_list *list)
                                          .take = take_secrets,
                                          .free = free_secrets};
     const char **paths = calloc(list->settings->auth_count + 1, sizeof(*paths));
-    struct key_watch_options o = {&kind, list, paths, 0, KEY_WATCH_INTERVAL_MS};
+    struct key_watch_options o = {&kind, list, paths, 0};
     if (!paths)
         return false;
     for (uint32_t i = 0; i < list->settings->auth_count; i++)

@@ -78,7 +78,7 @@ static bool follow(struct token_file *file, const char *path)
                                          .may_take = may_take_token,
                                          .take = take_token,
                                          .free = free_token};
-    const struct key_watch_options o = {&kind, file, &path, 1, KEY_WATCH_INTERVAL_MS};
+    const struct key_watch_options o = {&kind, file, &path, 1};
     key_watch_free(file->watch);
     file->path = path;
     file->watch = path ? key_watch_new(&file->server->key_watches, &o) : NULL;

@@ -726,9 +726,9 @@ static void the_applications_group_wins_when_gateways_meet(void **state)
 static void malformed_records_are_refused(void **state)
 {
     static const struct slice bad[] = {
-        SLICE_LIT("w\2ok"), SLICE_LIT("l\0\0\0\1h\6w\5groupa\1a\1a\1a\1a\1j"),
-        SLICE_LIT("l\0\0\0\1h\6w\5groupm\0\0\0\1ga\7a\0h\2a\1m\0\0\0\1xh\2a\1m\0\0\0\1xj"),
-        SLICE_LIT("l\0\0\0\1h\6w\5groupm\0\0\0\1ga\0a\0h\2n\7\0\1\1\1\1\1\1\1m\0\0\0\1xh\2a\1m\0\0\0\1xj")};
+        SLICE_LIT("w\2ok"), SLICE_LIT("l\0\0\0\2a\0h\6w\5groupa\1a\1a\1a\1a\1j"),
+        SLICE_LIT("l\0\0\0\2a\0h\6w\5groupm\0\0\0\1ga\7a\0h\2a\1m\0\0\0\1xh\2a\1m\0\0\0\1xj"),
+        SLICE_LIT("l\0\0\0\2a\0h\6w\5groupm\0\0\0\1ga\0a\0h\2n\7\0\1\1\1\1\1\1\1m\0\0\0\1xh\2a\1m\0\0\0\1xj")};
     struct world w;
     (void)state;
     world_init(&w, &(struct relay_options){.strict = false}, 1);
