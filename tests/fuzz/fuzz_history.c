@@ -37,6 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct client_bufs bufs;
     struct fanout fanout;
     struct topics ts;
+    struct timer tell = {0}; /* No timer runs here. */
     struct buf question, answer;
     uint64_t cursor;
     size_t used;
@@ -45,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     timers_init(&timers, 1000);
     client_bufs_init(&bufs, &timers, &metrics, 1000000);
     fanout_init(&fanout, &timers, &metrics, &bufs, NULL, NULL);
-    topics_init(&ts, &fanout, NULL, MAX_BYTES, limits, NULL);
+    topics_init(&ts, &fanout, &tell, MAX_BYTES, limits, NULL);
     buf_init(&question, 0);
     buf_init(&answer, 0);
     ts.histories.heard_us = timers.now_us += 1000000;

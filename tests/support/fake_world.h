@@ -77,6 +77,15 @@ static inline bool fake_node_ready(void *ctx, struct slice node)
     return fake_node_up(ctx, node) && !(w->starting && slice_is(node, w->starting));
 }
 
+/* For call_ops.node_state, in tests in which the gateway must know that a node is being connected. */
+static inline struct node_state fake_node_state(void *ctx, struct slice node)
+{
+    const struct fake_world *w = ctx;
+    struct node_state state = call_node_state(&(struct call_ops){.ctx = ctx, .node_up = fake_node_up}, node);
+    state.is_dialled = w->coming && slice_is(node, w->coming);
+    return state;
+}
+
 static inline uint32_t fake_nodes(void *ctx, struct buf *out)
 {
     struct fake_world *w = ctx;

@@ -45,9 +45,14 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
             fail_msg("no option %s", limit_rows[i].option);
         if (i != LIMIT_SPEC_ARGUMENTS) /* the only switch */
             assert_string_equal(o.kind, "number");
-        if (limits.value[i] && strtoul(o.fallback, NULL, 10) != limits.value[i])
+        if (i == LIMIT_USER_CONNECTIONS) /* Its 0 stands for the table's value. */
+            assert_string_equal(o.fallback, "0");
+        else if (limits.value[i] && strtoul(o.fallback, NULL, 10) != limits.value[i])
             fail_msg("%s: default %s, in the table %u", o.path, o.fallback, limits.value[i]);
     }
+    char promise[64];
+    (void)snprintf(promise, sizeof(promise), "0 means %u for a user", limits.value[LIMIT_USER_CONNECTIONS]);
+    assert_non_null(strstr(file_text("docs/configuration.md"), promise));
 }
 
 /* | `OPTION` | what happens | `COUNTER` | */

@@ -16,6 +16,7 @@ struct gateway {
     struct fanout fanout;
     struct topics topics;
     struct member member;
+    struct timer tell;
 };
 
 static struct {
@@ -38,18 +39,25 @@ static struct history_limits limits(void *ctx, struct slice topic)
     return (struct history_limits){slice_is(topic, "none") ? 0 : SIZE, TTL_S};
 }
 
+/* These tests ask the history what is missing, so the member needs no notice. */
+static void tell_nobody(struct timer *timer)
+{
+    (void)timer;
+}
+
 static void start(struct gateway *g)
 {
-    memset(g, 0, sizeof(*g));
+    *g = (struct gateway){.tell.fn = tell_nobody};
     client_bufs_init(&g->bufs, &w.timers, &g->metrics, 1000000);
     fanout_init(&g->fanout, &w.timers, &g->metrics, &g->bufs, deliver, NULL);
-    topics_init(&g->topics, &g->fanout, NULL, 100000, limits, NULL);
+    topics_init(&g->topics, &g->fanout, &g->tell, 100000, limits, NULL);
 }
 
 static void stop(struct gateway *g)
 {
     topics_leave(&g->topics, &g->member);
     topics_fini(&g->topics);
+    timer_disarm(&w.timers, &g->tell);
     fanout_fini(&g->fanout);
     assert_int_equal(g->bufs.kept.used, 0);
     client_bufs_fini(&g->bufs);

@@ -215,7 +215,7 @@ static void simultaneous_connects_with_erlang_give_one_link(void **state) /* D-0
     }
 }
 
-/* Erlang still believes an older connection of ours up: it says alive, we insist, and it drops the old one. */
+/* Erlang still believes a predecessor's link up: it says alive, the successor insists, and it drops the old link. */
 static void we_get_in_although_erlang_thinks_we_are_there(void **state) /* D-03, 08 §1.10 */
 {
     (void)state;
@@ -227,6 +227,7 @@ static void we_get_in_although_erlang_thinks_we_are_there(void **state) /* D-03,
     assert_string_equal(erl_eval(&r2, &e, "net_kernel:connect_node('gw@127.0.0.1')"), "true");
     struct rig_node *gw = rig_new_node(&r);
     struct cluster_options o = rig_options(&r, gw, "gw@127.0.0.1", "secret");
+    o.is_successor = true;  /* D-2901 */
     rig_start_with(gw, &o); /* without epmd, where the name is taken */
     char peer[64];
     snprintf(peer, sizeof(peer), "svc@127.0.0.1:%.5s",

@@ -61,6 +61,7 @@ static void offload(void *ctx, struct offloaded *next)
 static void adjust(struct gateway_options *o)
 {
     o->calls_run_on = true;
+    o->call.node_state = fake_node_state;
     o->set.async_limit = 2; /* One asker gets one place. */
     o->set.before_hook_ok = TOGGLE_ON;
     o->client.is_full = o->client.is_behind = client_is_full;

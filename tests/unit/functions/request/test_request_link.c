@@ -7,16 +7,9 @@
 
 static struct fake_world world;
 
-static struct node_state state_of_node(void *ctx, struct slice node)
-{
-    struct node_state state = call_node_state(&(struct call_ops){.ctx = ctx, .node_up = fake_node_up}, node);
-    state.is_dialled = world.coming && slice_is(node, world.coming);
-    return state;
-}
-
 static void tell_of_dials(struct gateway_options *o)
 {
-    o->call.node_state = state_of_node;
+    o->call.node_state = fake_node_state;
 }
 
 static int setup(void **state)
