@@ -3,6 +3,7 @@
  * node are closed and come back at once, through any gateway. Their joins would load what the node has yet to save.
  *
  * Joins are held, and not upgrades. Browsers queue their handshakes, so a LiveView would wait too.
+ * Absinthe's channel is never held, since a later reply to its join would have more mutations run twice.
  */
 #include "move.h"
 
@@ -33,7 +34,7 @@ void hold_take_shutdown_step(struct app_node *n, enum shutdown_step step)
     const struct hosted_options *o = &n->app->h->o;
     if (step == SHUTDOWN_APPLICATIONS_ENDED)
         node_has_saved(n);
-    else if (n->learnt && o->holds_endpoints)
+    else if (n->learnt && o->awaits_saves)
         n->saves_until_us = o->timers->now_us + MOVE_SHUTDOWN_US;
 }
 
@@ -49,6 +50,8 @@ static bool is_first_join(const struct hosted_client *c, const struct channel_fr
 /* A client's time is set once, so the stops of several nodes do not add up. Later messages stay behind the join. */
 bool hold_applies(struct hosted_client *c, const struct channel_frame *f, timer_fn *release)
 {
+    if (slice_eq(f->topic, ABSINTHE_TOPIC))
+        return false;
     struct timers *timers = client_part(c)->o.timers;
     const uint64_t end_us = is_first_join(c, f) ? saves_end_us(c->x.host->app) : 0;
     if (end_us > timers->now_us) {

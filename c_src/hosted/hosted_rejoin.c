@@ -81,7 +81,7 @@ static void free_lost(struct rejoins *r, struct hosted_channel **at)
 bool rejoin_may_replay(const struct hosted_channel *ch, struct slice join_ref)
 {
     bool is_for_channel = slice_eq(join_ref, channel_join_ref(ch)) || slice_is(join_ref, "null");
-    bool client_recovers = channel_is_live_view(ch) || slice_is(channel_topic(ch), "\"__absinthe__:control\"");
+    bool client_recovers = channel_is_live_view(ch) || slice_eq(channel_topic(ch), ABSINTHE_TOPIC);
     return is_for_channel && !client_recovers;
 }
 

@@ -20,11 +20,18 @@
 stop_endpoint(Endpoint, Siblings, IsLast) ->
     _ = is_untouched(Endpoint) andalso beamgate_host_drainers:run_slow(Endpoint, Siblings)
         andalso note_slow_drainer(),
-    _ = IsLast andalso case deeds(Endpoint) ++ signal_obstacles() of
+    _ = IsLast andalso case is_wanted() andalso deeds(Endpoint) ++ signal_obstacles() of
+                           false -> report_end();
                            [] -> tell_drain(await_clients);
                            [Obstacle | _] -> skip_notice(Endpoint, Obstacle)
                        end,
     ok.
+
+%% A gateway asks for the notice only with drain.node_notice, and never that of `beamgate run`.
+-spec is_wanted() -> boolean().
+is_wanted() ->
+    lists:any(fun(Gateway) -> persistent_term:get({?SHARED, holds_endpoints, Gateway}, false) end,
+              beamgate_host_endpoint:waiting_gateways()).
 
 %% A notice would come between that drainer's last clients and the application's save.
 note_slow_drainer() ->
@@ -57,14 +64,12 @@ signal_obstacles() ->
 skip_notice(Endpoint, Obstacle) ->
     report_end(),
     Text = "beamgate: clients of channels get no notice, and reconnect as with Phoenix alone. reason=~ts",
-    try is_expected(Endpoint) andalso spawn(logger, notice, [Text, [reason(Obstacle)]]) catch error:_ -> false end.
+    try has_channels(Endpoint) andalso spawn(logger, notice, [Text, [reason(Obstacle)]]) catch error:_ -> false end.
 
-%% The gateway of `beamgate run` expects no notice, and LiveViews never get one.
-is_expected(Endpoint) ->
-    Holds = fun(Gateway) -> persistent_term:get({?SHARED, holds_endpoints, Gateway}, false) end,
+%% LiveViews never get a notice.
+has_channels(Endpoint) ->
     {registered_name, Name} = process_info(Endpoint, registered_name),
-    lists:any(Holds, beamgate_host_endpoint:waiting_gateways())
-        andalso lists:any(fun({_, Socket, _}) -> beamgate_host_endpoint:has_channels(Socket) end, Name:'__sockets__'()).
+    lists:any(fun({_, Socket, _}) -> beamgate_host_endpoint:has_channels(Socket) end, Name:'__sockets__'()).
 
 %% Tells all gateways that an endpoint is about to close its sockets (H-7209). It waits for nothing.
 -spec report_end() -> ok.

@@ -16,7 +16,7 @@ async function startAll({ start, env, dir, cookieFile }) {
   const port = await freePort();
   const file = path.join(dir, "application.yml");
   const application = `{nodes: [${NODES.join(", ")}], endpoint: App.Endpoint}`;
-  fs.writeFileSync(file, `node: {name: demo_front@127.0.0.1}\nlisten: {port: ${port}}\napplications: [${application}]\n`);
+  fs.writeFileSync(file, `node: {name: demo_front@127.0.0.1}\nlisten: {port: ${port}}\napplications: [${application}]\ndrain: {node_notice: true}\n`);
   const apps = {};
   for (const name of NODES)
     apps[name] = start(new Child(name, "elixir", ["--name", name, "--erl", "-start_epmd false", "-r", STANDIN, "--no-halt"], { env, cwd: dir, detached: true }));
@@ -47,7 +47,7 @@ async function deploy(demo) {
   const from = Date.now();
   let after = before;
   await apps[before].kill("SIGTERM");
-  say(`   ${before} has been stopped with SIGTERM, as in a deploy. Its endpoint is its last child, so it gave notice.`);
+  say(`   ${before} has been stopped with SIGTERM, as in a deploy. It gave notice, since drain.node_notice is on and its endpoint is its last child.`);
   await eventually(async () => channel.state === "joined" && (after = await where()) !== before, "the room is up on the other node");
   say(`   ${((Date.now() - from) / 1000).toFixed(1)} s later she is in room:1 again, now on ${after}. Her connection was never closed.`);
   assert.equal(closed, 0);

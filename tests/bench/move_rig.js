@@ -6,9 +6,12 @@ const path = require("node:path");
 const { Worker, isMainThread, parentPort } = require("node:worker_threads");
 const { Socket } = require("phoenix");
 const WebSocket = require("ws");
-const { Run, eventually, httpGet, sleep } = require("../e2e/harness");
+const { BINARY, Run, eventually, httpGet, needsDefaults, sleep } = require("../e2e/harness");
 
 const RUNS = Number(process.env.RUNS || (process.env.QUICK ? 1 : 5));
+
+// Returns the line of a gateway's file that turns the notice on. A program that needs `defaults` has no such option.
+const noticeOf = ({ binary = BINARY }) => (needsDefaults(binary) ? "" : "drain: {node_notice: true}");
 
 const serves = (port) => eventually(async () => (await httpGet(port, "/")).status === 200, `port ${port} serves`);
 
@@ -98,4 +101,4 @@ async function inTurns(what, fronts, work) {
 
 if (!isMainThread) serveAsCrowd();
 
-module.exports = { disorderOf, haveRejoined, inTurns, join, joinOn, runsOf, serves, sum, withCrowd, write };
+module.exports = { disorderOf, haveRejoined, inTurns, join, joinOn, noticeOf, runsOf, serves, sum, withCrowd, write };

@@ -9,7 +9,8 @@ const { eventually, freePort, sleep, within } = require("../e2e/harness");
 const { server, startNginx } = require("../e2e/support/servers");
 const { slowLink } = require("../hosted/slow_link");
 const { measure, median, publish, startRelease } = require("./call_rig");
-const { disorderOf, haveRejoined, inTurns, join, runsOf, serves, sum, withCrowd, write } = require("./move_rig");
+const { disorderOf, haveRejoined, inTurns, join, noticeOf, runsOf } = require("./move_rig");
+const { serves, sum, withCrowd, write } = require("./move_rig");
 const { overwrites } = require("./overwrites");
 
 const CLIENTS = Number(process.env.CLIENTS || 3000);
@@ -34,6 +35,7 @@ const beamgate = ({ binary }) => async (run, _nodePorts, rate) => {
 listen: {address: 127.0.0.1, port: @PORT@}
 limits: {max_connections_per_address: 1000000, connects_per_s_per_address: 1000000}
 applications: [{nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint${pace}}]
+${noticeOf({ binary })}
 `;
   const gateway = await run.gateway(settings, { binary });
   return { port: gateway.port, knows: (n) => gateway.waitLine(new RegExp(`ready for clients.*app${n}@`), 60000, 0) };

@@ -10,7 +10,8 @@ const { BINARY, eventually, freePort, httpGet, needsDefaults, sleep, within } = 
 const { descendants } = require("../e2e/support/run_rig");
 const { slowLink } = require("../hosted/slow_link");
 const { median, startRelease } = require("./call_rig");
-const { disorderOf, haveRejoined, join, joinOn, runsOf, serves, sum, withCrowd, write } = require("./move_rig");
+const { disorderOf, haveRejoined, join, joinOn, noticeOf, runsOf } = require("./move_rig");
+const { serves, sum, withCrowd, write } = require("./move_rig");
 
 const ROUND_TRIP_MS = Number(process.env.ROUND_TRIP_MS || 100);
 const WRITERS = 40;
@@ -68,6 +69,7 @@ function knows(gateway, n, { workers }) {
 
 async function startGateway(run, name, front, scene) {
   const settings = `${settingsOf(front, scene)}
+${noticeOf(front)}
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {address: 127.0.0.1, port: @PORT@}
 applications:

@@ -57,7 +57,7 @@ static void happen(unsigned what)
     } else if (what == 29) {
         (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &(struct hosted_wait){0, 7000});
     } else if (what == 30) { /* The node stops without a notice, so first joins are held. */
-        rig.h->o.holds_endpoints = true;
+        rig.h->o.awaits_saves = true;
         hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), SHUTDOWN_ENDPOINT_ENDS);
     } else if (what == 31) {
         rig.wants_caller = !rig.wants_caller;

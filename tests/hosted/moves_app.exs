@@ -77,7 +77,11 @@ defmodule Moves.Channel do
     {:reply, {:ok, %{node: node()}}, socket}
   end
 
-  def terminate(reason, socket), do: note(socket, "ended:#{inspect(reason) |> String.replace(" ", "")}")
+  # With "last_gate" in its join, the channel takes until that gate opens to save its state.
+  def terminate(reason, socket) do
+    Moves.pass(socket.assigns.join["last_gate"])
+    note(socket, "ended:#{inspect(reason) |> String.replace(" ", "")}")
+  end
 
   defp note(%{assigns: %{join: join}} = socket, what),
     do: Moves.note("#{join["writer"]} #{socket.topic} #{what} #{join["doc"]}")

@@ -479,7 +479,8 @@ static void start_parts(struct hosting *w)
                                                     .metrics = &s->metrics,
                                                     .applications = &w->settings,
                                                     .applications_count = 1,
-                                                    .holds_endpoints = true},
+                                                    .awaits_saves = true,
+                                                    .gives_notice = true},
                            NULL);
     assert_always(w->groups && w->hosted);
     w->processes_at_rest = process_count(w->processes);

@@ -22,7 +22,7 @@ it("with the defaults, a round trip of 100 ms and handlers of 0.3 s lose no push
     t.after(link.close);
     return link;
   };
-  const { old, next, clients } = await rig.deploy(t, many(10), { more: "" }, via);
+  const { old, next, clients } = await rig.deploy(t, many(10), { more: moves.NOTICE }, via);
   const more = (writer) => ({ ms: writer.sent === 5 ? 300 : 0 });
   await whileWriting(
     clients,

@@ -1,5 +1,6 @@
-// A stopping node gives notice only if its shutdown has done nothing yet (H-7200). Otherwise its clients are closed,
-// and their next joins wait for its save (H-7209). The gateway says so before the first deploy (H-7207).
+// A stopping node gives notice only with drain.node_notice, and if its shutdown has done nothing yet (H-7200).
+// Otherwise its clients are closed, and their next joins wait for its save (H-7209). The gateway says so before the
+// first deploy (H-7207).
 // `make phoenix` runs this with Phoenix.
 // @check
 "use strict";
@@ -11,7 +12,9 @@ const moves = require("../support/moves_rig");
 const { MovesRig, checkClosed, checkMoved, enlisted, many, movedTo, openSoon, waitAt, writersOf } = moves;
 const WITH_ADMIN = { application: "}, {nodes: [a@127.0.0.1, b@127.0.0.1, c@127.0.0.1], endpoint: Moves.Admin" };
 const WITH_PAGES = { application: ", pages: true" };
-const NO_NOTICE = { more: "drain: {node_channel_timeout_ms: 0}\n" };
+const DEFAULTS = { more: "" };
+const NO_WAIT = { more: "drain: {node_notice: true, node_channel_timeout_ms: 0}\n" };
+const SAVES_AT_END = { payload: () => ({ traps_exits: true, last_gate: "draft" }) };
 const LATE_MS = 3250; // after the signal, from which on there is no notice
 let rig;
 
@@ -47,6 +50,48 @@ async function startPage({ old, gateway }) {
   await ctl(gateway, "uncordon", rig.running().find((node) => node !== old).node);
   return { page };
 }
+
+// The client's channel must still be in its terminate/2, and get to the end of it.
+async function checkSavesDraft(node, { writers: [writer] }) {
+  assert.equal(await node.run("Moves.waiting(:draft)"), "1");
+  await node.run("Moves.open(:draft)");
+  const hasSaved = () => rig.ledger(writer).some((note) => note.node === node.node && note.what.startsWith("ended"));
+  await eventually(hasSaved, "the channel has saved");
+}
+
+it("by default clients are closed, and join after the save, also through another worker (H-7209)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(4), { ...DEFAULTS, workers: 2 });
+  assert.deepEqual(new Set(await forecastsOf(gateway, old)), new Set(["drain.node_notice is off"]));
+  await old.run("Moves.Store.set_save_ms(500)");
+  await Promise.all([old.kill("SIGTERM"), movedTo(clients, next)]);
+  checkClosed(clients);
+  rig.checkSavedFirst(clients, old);
+  assert.doesNotMatch(old.log(Infinity) + gateway.log(Infinity), /no notice/);
+});
+
+// The stand-in's drainer would wait for the channel, which that of Phoenix does not.
+for (const [when, options] of [["by default", DEFAULTS], ["after a notice", {}]])
+  it(`${when}, a channel's terminate/2 outlasts its socket (H-7202)`, async (t) => {
+    const old = await rig.onlyNode();
+    await old.run("Supervisor.terminate_child(Moves.Endpoint, {:terminator, Moves.Socket})");
+    await old.run("Moves.shut(:draft); Moves.shut(:save)");
+    t.after(() => old.kill());
+    const { next, clients } = await rig.deploy(t, [SAVES_AT_END], options);
+    old.process.kill("SIGTERM");
+    await waitAt(old, "draft");
+    await movedTo(clients, next);
+    await checkSavesDraft(old, clients[0]);
+  });
+
+it("it also outlasts a gateway that stops", async (t) => {
+  const node = await rig.onlyNode();
+  await node.run("Moves.shut(:draft)");
+  const gateway = await rig.gateway(t, DEFAULTS);
+  const [client] = await rig.clients(t, gateway, [SAVES_AT_END]);
+  await gateway.stop();
+  await waitAt(node, "draft");
+  await checkSavesDraft(node, client);
+});
 
 for (const { what, elixir, forecast, advice, reason = forecast } of [
   {
@@ -154,7 +199,7 @@ it("joins wait too if prep_stop/1 stops the web server, and its sockets pass on 
 });
 
 it("with node_channel_timeout_ms: 0, clients are closed, no join waits, and nothing is logged", async (t) => {
-  const { old, next, gateway, clients } = await rig.deploy(t, many(2), NO_NOTICE);
+  const { old, next, gateway, clients } = await rig.deploy(t, many(2), NO_WAIT);
   await old.run("Moves.shut(:save)");
   old.process.kill("SIGTERM");
   await movedTo(clients, next);
@@ -181,7 +226,9 @@ it("the reasons are logged once, are no finding, and bring no advice that fails 
   assert.match((await ctl(gateway, "applications")).out, /WHY NO NOTICE[^]*Absinthe.Subscription/);
   assert.doesNotMatch((await ctl(gateway, "health")).out, /Absinthe|notice/);
 
-  for (const options of [NO_NOTICE, { application: ", on_node_loss: close" }]) {
+  const usual = await rig.gateway(t, DEFAULTS);
+  assert.deepEqual([warningsOf(usual), await forecastsOf(usual, old)], [[], ["drain.node_notice is off"]]);
+  for (const options of [NO_WAIT, { application: ", on_node_loss: close" }]) {
     const silent = await rig.gateway(t, options);
     assert.deepEqual([warningsOf(silent), await forecastsOf(silent, old)], [[], [null]]);
   }

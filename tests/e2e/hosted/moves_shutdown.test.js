@@ -12,7 +12,7 @@ const { TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
 const { RELEASE } = require("../support/releases");
 const moves = require("../support/moves_rig");
 
-const { MovesRig, REAL, areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt } = moves;
+const { MovesRig, NOTICE, REAL, areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt } = moves;
 const { whileWriting, writersOf } = moves;
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
 const QUICK = { params: { quick_rejoin: true }, rejoinAfterMs: () => 0 };
@@ -29,7 +29,7 @@ after(() => rig?.run.stop());
 const replace = (scene, stop) => rig.replace(scene, stop);
 
 it("clients wait for a slow handler, and for a silent client only a second (H-7201, H-7202)", async (t) => {
-  const scene = await rig.deploy(t, [{}, ...KINDS], { more: "" });
+  const scene = await rig.deploy(t, [{}, ...KINDS], { more: NOTICE });
   const [silent, ...clients] = scene.clients;
   silent.socket.conn.pause();
   clients[0].writers[0].push({ ms: 700 });
@@ -76,7 +76,7 @@ it("the notice follows the page of a gateway that came earlier (H-7200)", async 
 
 it("a function's stream on the node leaves the time for a notice (H-7200)", async (t) => {
   const old = await rig.onlyNode();
-  const scene = await rig.deploy(t, KINDS, { more: STREAMS.replace("@OLD@", old.node) });
+  const scene = await rig.deploy(t, KINDS, { more: NOTICE + STREAMS.replace("@OLD@", old.node) });
   const conn = await (await Conn.open(scene.gateway, undefined, { path: "/api/websocket" })).join();
   t.after(() => conn.terminate());
   await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
@@ -156,7 +156,7 @@ for (const oldFirst of [true, false])
   it(`the last release shares a node, and comes ${oldFirst ? "first" : "last"}`, { skip: RELEASE.skip }, async (t) => {
     await (await rig.onlyNode()).kill();
     const old = await rig.onlyNode();
-    const kinds = [{ binary: RELEASE.program }, {}];
+    const kinds = [{ binary: RELEASE.program, more: "drain: {node_timeout_ms: 600000}\n" }, {}];
     const gateways = [];
     for (const options of oldFirst ? kinds : kinds.reverse()) {
       gateways.push(await rig.gateway(t, options));

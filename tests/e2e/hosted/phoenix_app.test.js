@@ -21,6 +21,7 @@ const PHOENIX = process.env.PHOENIX || "1.8";
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {port: @PORT@}
 applications: [{nodes: [a1@127.0.0.1, a2@127.0.0.1], endpoint: DemoWeb.Endpoint}]
+drain: {node_notice: true}
 limits: {connects_per_s_per_address: 10000, max_connections_per_address: 10000}\n`;
 let run, gateway;
 const apps = {};

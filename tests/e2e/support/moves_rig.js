@@ -12,8 +12,9 @@ const NEEDS_PHOENIX = !REAL && "needs the real Phoenix: make phoenix";
 const NODES = ["a", "b", "c"];
 const PUSH_MS = 50;
 const NEVER_MS = 1e9;
-// No call runs out of time on a slow machine.
-const PATIENT = "drain: {node_timeout_ms: 600000}\n";
+const NOTICE = "drain: {node_notice: true}\n";
+// With this, no call runs out of time on a slow machine either.
+const PATIENT = "drain: {node_notice: true, node_timeout_ms: 600000}\n";
 const SHUTDOWN_MS = 1500; // H-7203
 const CLOCKS_MS = 200; // A gateway reads its clock once in each turn of its loop.
 const V1 = {
@@ -283,6 +284,6 @@ function checkClosed(clients) {
 }
 
 module.exports = {
-  MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1,
+  MovesRig, NEEDS_PHOENIX, NEVER_MS, NOTICE, PATIENT, REAL, V1,
   areTold, checkClosed, checkMoved, enlisted, many, movedTo, openSoon, waitAt, whileWriting, writersOf,
 };

@@ -97,7 +97,7 @@ function check(world, writer, wasWorkerKilled) {
   assert.deepEqual(writer.replies, all, `the replies that ${who} has got`);
 }
 
-const waitsForClients = (gateway) => gateway.settings.drain.node_channel_timeout_ms !== 0;
+const waitsForClients = ({ settings: { drain } }) => drain.node_notice && drain.node_channel_timeout_ms !== 0;
 
 async function hasBothNodes(gateway) {
   const rows = (await ctl(gateway, "--json", "applications")).json ?? [];

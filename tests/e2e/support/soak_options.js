@@ -122,6 +122,7 @@ const DRAWN = {
   "drain.interval_ms": [20, DEFAULT],
   "drain.node_stream_timeout_ms": [500, 1500],
   "drain.node_channel_timeout_ms": [20000, 20000, 0],
+  "drain.node_notice": [true, true, DEFAULT],
   "drain.stream_timeout_ms": [500, 3000],
 };
 

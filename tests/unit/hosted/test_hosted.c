@@ -685,7 +685,7 @@ static void without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay
 
 static void tell_of_shutdown(enum shutdown_step step)
 {
-    rig.h->o.holds_endpoints = true;
+    rig.h->o.awaits_saves = true;
     hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), step);
 }
 
@@ -730,6 +730,23 @@ static void a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop(vo
     assert_int_equal(sent("phx_join"), 2);
 }
 
+static void absinthes_messages_are_never_held(void **state)
+{
+    (void)state;
+    (void)connect_client(0);
+    (void)connect_client(1);
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    say(ann, JOIN("__absinthe__:control"));
+    assert_int_equal(sent("phx_join"), 1);
+
+    say(bob, JOIN("room:1"));
+    say(bob, JOIN("__absinthe__:control"));
+    say(bob, "[\"1\",\"2\",\"__absinthe__:control\",\"doc\",{}]");
+    assert_int_equal(sent("__absinthe__:control"), 2);
+    pass_ms(1550);
+    assert_int_equal(sent("room:1"), 1);
+}
+
 static void a_held_client_that_loses_its_node_is_closed(void **state)
 {
     (void)state;
@@ -741,14 +758,14 @@ static void a_held_client_that_loses_its_node_is_closed(void **state)
     assert_int_equal(ann->close_code, CLOSE_RESTART);
 }
 
-static void no_join_is_held_after_the_links_end_or_if_the_notice_is_off(void **state)
+static void no_join_is_held_after_the_links_end_or_if_the_wait_is_off(void **state)
 {
     (void)state;
     tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
     rig_link(wire, false);
     rig_link(wire, true);
     rig_make_ready(wire);
-    rig.h->o.holds_endpoints = false;
+    rig.h->o.awaits_saves = false;
     hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), SHUTDOWN_ENDPOINT_ENDS);
     (void)connect_client(0);
     say(ann, JOIN("room:1"));
@@ -1003,8 +1020,9 @@ int main(void)
         TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
         TEST(a_first_join_is_held_until_the_old_application_has_ended),
         TEST(a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop),
+        TEST(absinthes_messages_are_never_held),
         TEST(a_held_client_that_loses_its_node_is_closed),
-        TEST(no_join_is_held_after_the_links_end_or_if_the_notice_is_off),
+        TEST(no_join_is_held_after_the_links_end_or_if_the_wait_is_off),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
