@@ -485,10 +485,11 @@ static void on_part_message(void *owner, handle_t self, struct dist_link *from, 
     p->message(p->ctx, dist_link_node(from), msg);
 }
 
-static void on_part_unread(void *owner, handle_t self)
+static void on_part_unread(void *owner, handle_t self, struct slice head)
 {
     const struct part *p = owner;
     (void)self;
+    (void)head;
     p->message(p->ctx, SLICE_NONE, SLICE_NONE);
 }
 

@@ -70,7 +70,7 @@ void process_deliver_unread(struct process_table *pt, struct dist_link *from, ha
         (void)gen_reply(from, process_pid(pt, to, pid), &call,
                         is_rex ? slice_make(badrpc, sizeof(badrpc) - 1) : slice_make(error, sizeof(error) - 1));
     } else if (p->ops->unread) {
-        p->ops->unread(p->owner, to);
+        p->ops->unread(p->owner, to, msg);
     }
 }
 

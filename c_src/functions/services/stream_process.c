@@ -113,11 +113,12 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
 }
 
 /* For whoever reads the stream a piece is missing: it ends with an error, as if its producer had said so. */
-static void on_unread(void *owner, handle_t self)
+static void on_unread(void *owner, handle_t self, struct slice head)
 {
     static const char error[] = "h\2w\5errorw\14system_limit";
     struct stream *st = owner;
     (void)self;
+    (void)head;
     st->sp->sink.message(st->sp->sink.ctx, st->tag, slice_make(error, sizeof(error) - 1));
 }
 

@@ -33,8 +33,8 @@ struct process_ops {
     /* {'$gen_call', From, Request}: answer with gen_reply() now, or later from a copy. The messages of OTP's module sys
      * do not come here: they are answered before, from row and state. */
     void (*call)(void *owner, handle_t self, struct dist_link *from, const struct gen_call *call);
-    /* A message that is not read: too large, say (dist_message_parse()). */
-    void (*unread)(void *owner, handle_t self);
+    /* A message that is not read: too large, say (dist_message_parse()). head: its first bytes, unchecked. */
+    void (*unread)(void *owner, handle_t self, struct slice head);
     /* Set if the owner treats {'$batch', Messages} as those messages (E-7601). If a batch cannot be read as a whole, the
      * callback `message` gets them one by one, up to the first that cannot be read alone. */
     bool takes_batches;
