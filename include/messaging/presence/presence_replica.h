@@ -39,7 +39,8 @@ struct presence {
     struct buf extra; /* set by presence_extra(): the fetched meta, then the entry's other members, each behind a comma */
     uint32_t fetched_meta_len;
     enum presence_view view;
-    bool asked;
+    bool asked;           /* its room is asking fetch/2 about it */
+    bool answered;        /* its view is what fetch/2 has said last */
     bool shown_unfetched; /* clients may know it as it was before fetch/2 answered */
     /* The rest is private. */
     struct presence_budget *budget;

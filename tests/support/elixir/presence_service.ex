@@ -29,9 +29,11 @@ defmodule TestApp.Presence do
   # As an application's own fetch/2: it knows users by their keys. In "private:" topics it also removes things.
   def fetch("private:" <> _, presences) do
     if :persistent_term.get(:fetch_fails, false), do: raise("the database is down")
+    hidden = :persistent_term.get(:hidden_devices, [])
 
     for {key, %{metas: metas}} <- presences, key != "invisible", into: %{} do
-      {key, %{metas: Enum.map(metas, &Map.delete(&1, :ip))}}
+      shown = for meta <- metas, meta[:device] not in hidden, do: Map.delete(meta, :ip)
+      {if(key == "anonymous", do: "guest", else: key), %{metas: shown}}
     end
   end
 

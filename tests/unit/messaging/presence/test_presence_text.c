@@ -107,7 +107,7 @@ static void what_fetch_adds_is_told(void **state)
     struct people p;
     people_init(&p);
     static const char fetched[] =
-        " {\"u1\":{\"metas\":[],\"user\":{\"name\":\"Ann\"},\"age\":5}, \"u0\":{\"metas\":[]},\"x\":{\"a\":1}}";
+        " {\"u1\":{\"metas\":[{},{}],\"user\":{\"name\":\"Ann\"},\"age\":5}, \"u0\":{\"metas\":[{}]},\"x\":{\"a\":1}}";
     assert_true(presence_take_fetched(p.all, PEOPLE, slice_str(fetched)));
     json_is(&p, "{\"\\\"u\":{\"metas\":[{\"phx_ref\":\"c\"}]},\"u0\":{\"metas\":[{\"phx_ref\":\"b\"}]},"
                 "\"u1\":{\"metas\":[{\"phx_ref\":\"a\"},{\"phx_ref\":\"d\"}],\"user\":{\"name\":\"Ann\"},\"age\":5}}");
