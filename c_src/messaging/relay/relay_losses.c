@@ -38,7 +38,10 @@ void relay_losses_keep(struct relay_groups *rg, struct relay_holder *h)
 
 static void end_channel(struct relay_groups *rg, handle_t channel, enum relay_loss loss)
 {
-    struct slice reason = slice_str(loss == RELAY_LOSS_GROUP ? "w\23relay_group_deleted" : "w\25relay_messages_missed");
+    static const char *const reasons[] = {[RELAY_LOSS_MESSAGES] = "w\25relay_messages_missed",
+                                          [RELAY_LOSS_GROUP] = "w\23relay_group_deleted",
+                                          [RELAY_LOSS_MEMBERSHIP] = "w\26relay_membership_ended"};
+    struct slice reason = slice_str(reasons[loss]);
     struct process_table *pt = rg->o.processes;
     struct relay_holder *h = map_get(&rg->holders, slice_make(&channel, sizeof(channel)));
     if (!relay_groups_is_channel(rg, channel))

@@ -167,6 +167,33 @@ describe("a large broadcast (B-8700)", () => {
     assert.deepEqual((await conn.recvJson()).slice(2, 4), ["list:3", "other"]);
     await conn.close();
   });
+
+  it("that cannot be read ends only the channels that would have got it", async () => {
+    const conn = await (await (await Conn.open(topics)).join("list:4", "4")).join("list:5", "5");
+    const deep = "Enum.reduce(1..600, 0, &%{&1 => &2})";
+    const plain = `{:forward_to_local, "list:5", {:saved, ${deep}}, Phoenix.PubSub}`;
+    await svc.run(`for pid <- :pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), node(pid) != node() do
+      send(pid, ${plain})
+    end; :ok`);
+    await broadcast("internal", "saved", deep);
+    await broadcast("list:4", "saved", deep);
+    await broadcast("list:5", "other");
+    const next = async () => (await conn.recvJson()).slice(2, 4).join(" ");
+    assert.deepEqual([await next(), await next()].sort(), ["list:4 phx_error", "list:5 other"]);
+    await conn.close();
+  });
+
+  it("that each join repeats ends the channels again only after a pause (B-8702)", async () => {
+    const conn = await (await Conn.open(topics)).join("list:6", "1");
+    await broadcast("list:6", "rows", ofBytes(1100000));
+    assert.equal((await conn.recvJson())[3], "phx_error");
+    await conn.join("list:6", "2");
+    await broadcast("list:6", "rows", ofBytes(1100000));
+    await broadcast("list:6", "meanwhile");
+    assert.equal((await conn.recvJson())[3], "meanwhile");
+    assert.equal((await conn.recvJson())[3], "phx_error");
+    await conn.close();
+  });
 });
 
 describe("presence", () => {
@@ -208,6 +235,29 @@ describe("presence", () => {
     assert.doesNotMatch(ann.heard(), /10\.1\.2\.3|invisible/);
   });
 
+  it("asks fetch/2 again for each newcomer, and shows only the metas that it returns (T-006)", async (t) => {
+    const hide = (devices) => svc.run(`:persistent_term.put(:hidden_devices, ~w(${devices}))`);
+    t.after(() => hide(""));
+    await hide("watch");
+    for (const device of ["phone", "watch"]) await track("private:3", "nina", `%{device: "${device}"}`);
+    await track("private:3", "paul", '%{device: "tablet"}');
+    const ann = await enter("ann", "private:3");
+    await eventually(() => ann.list().paul, "paul is shown");
+    await hide("phone tablet");
+    const bob = await enter("bob", "private:3");
+    const all = { ann: OWN, bob: OWN, nina: [{ device: "watch" }] };
+    await shows(bob, all);
+    await eventually(() => assert.deepEqual(ann.list(), all) ?? true, "the earlier client sees the same");
+    await enter("cid", "private:3");
+    await shows(bob, { ...all, cid: OWN });
+    assert.doesNotMatch(bob.heard(), /paul|phone/);
+  });
+
+  it("logs a key that fetch/2 has made up (T-006)", async () => {
+    await enter("anonymous", "private:4");
+    await topics.waitLine(/fetch.2 has returned a key that nobody is tracked under/);
+  });
+
   it("keeps a node's metas back while fetch/2 fails, and corrects the list afterwards (T-8700)", async () => {
     await svc.run(":persistent_term.put(:fetch_fails, true)");
     await track("private:2", "invisible", '%{ip: "10.1.2.4"}');
@@ -242,4 +292,20 @@ it("a pending member may join only a topic that has neither broadcasts nor prese
   assert.deepEqual(await joins("bob"), [":pending", ":pending"]);
   assert.equal(await relay("accept_member", '"board", "boss", "bob"'), ":ok");
   assert.deepEqual(await joins("bob"), ["ok", "ok"]);
+});
+
+it("a member who is removed from a private group stops hearing its topic (R-8700)", async () => {
+  const relay = (fun, args) => svc.run(`:rpc.call(:"${topics.node}", PhoenixGenApi.Relay, :${fun}, [${args}])`);
+  await relay("create_group", '"staff", :strict_private, "boss", nil');
+  await relay("create_group", '"hall", :public, "boss", nil');
+  await relay("join_group", '"staff", "bob", nil');
+  await relay("accept_member", '"staff", "boss", "bob"');
+  const conn = await Conn.open(topics, "user_id=bob&vsn=2.0.0");
+  for (const topic of ["heard:staff", "relayed:staff", "heard:hall"]) await conn.join(topic, topic);
+  for (const group of ["staff", "hall"]) assert.equal(await relay("leave_group", `"${group}", "bob"`), ":ok");
+  await broadcast("heard:staff", "secret");
+  await broadcast("heard:hall", "news");
+  assert.deepEqual((await conn.recvJson()).slice(2, 4), ["heard:staff", "phx_error"]);
+  assert.deepEqual((await conn.recvJson()).slice(2, 4), ["heard:hall", "news"]);
+  await conn.close();
 });
