@@ -52,6 +52,16 @@ async function openReady(t) {
   return call;
 }
 
+it("a none call that waits for its @spec runs although its client leaves (E-8651)", { timeout: 60000 }, async (t) => {
+  await gateway.waitLine(/msg="ready"/);
+  const conn = await (await Conn.open(gateway)).join();
+  const args = { review: { stars: 2 } };
+  conn.send(["1", "2", "api:lobby", "api", { service: "sheet", request_type: "rate", request_id: "r", args }]);
+  await conn.close();
+  const call = await openReady(t);
+  await eventually(async () => (await call("read", { cell: "stars" })).result === 2, "the review is stored");
+});
+
 it("the newest save wins, and a read sees it (E-8650)", { timeout: 60000 }, async (t) => {
   const call = await openReady(t);
   const saves = [60, 30, 0].map((ms, value) => call("save", { cell: "a", value, ms }));
@@ -85,6 +95,16 @@ it("a none call with a wrong argument is refused (E-8651)", { timeout: 60000 }, 
   assert.deepEqual([refused.status, refused.code], ["error", "invalid_argument"]);
   assert.deepEqual(await call("note", { text: "x".repeat(3000) }), { status: "ok" });
   await eventually(async () => (await call("read", { cell: "note" })).result === 3000, "the note is stored");
+});
+
+it("a none call that does not fit its @spec is refused (E-8651)", { timeout: 60000 }, async (t) => {
+  const call = await openReady(t);
+  for (const review of [{ stars: 9 }, {}, { stars: 1, more: 1 }]) {
+    const refused = await call("rate", { review });
+    assert.deepEqual([refused.status, refused.code], ["error", "invalid_argument"], JSON.stringify(review));
+  }
+  assert.deepEqual(await call("rate", { review: { stars: 5 } }), { status: "ok" });
+  await eventually(async () => (await call("read", { cell: "stars" })).result === 5, "the review is stored");
 });
 
 it("a bare :error, and a result whose after hook fails, are errors (F-8651, E-8652)", { timeout: 60000 }, async (t) => {

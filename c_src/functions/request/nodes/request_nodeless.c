@@ -83,16 +83,22 @@ bool nodeless_wait(struct request *r)
     return park(r, AWAITS_ANY_NODE, "none of its nodes is in service; it is dropped after 30 s");
 }
 
-static bool has_usable_node(const struct request *r)
+/* Returns the first candidate that is in service and offers the call's FunConfig, or an empty slice. */
+static struct slice first_usable_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_coming = false;
     for (uint8_t i = 0; i < r->route.count; i++) {
         struct slice node = call_node_name(r, i);
         if (call->node_up(call->ctx, node) && (!choice_is_in_doubt(r) || choice_allows(r, node, &is_coming)))
-            return true;
+            return node;
     }
-    return false;
+    return SLICE_NONE;
+}
+
+static bool has_usable_node(const struct request *r)
+{
+    return first_usable_node(r).len > 0;
 }
 
 void nodeless_note_link_wait(struct request *r)
@@ -151,6 +157,12 @@ bool nodeless_lacks_room(const struct request *r)
 bool nodeless_would_wait(const struct request *r)
 {
     return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
+}
+
+struct slice nodeless_ready_node(const struct request *r)
+{
+    const struct slice node = first_usable_node(r);
+    return node.len && !boots(r, node) ? node : SLICE_NONE;
 }
 
 static bool may_take_calls(const struct request *r, struct slice node)

@@ -41,6 +41,8 @@ bool nodeless_lacks_room(const struct request *r);
 /* Returns whether the call would have to wait: for a usable node, for a node's boot, or for its client's earlier
  * calls. */
 bool nodeless_would_wait(const struct request *r);
+/* Returns the node that would get the call now, or an empty slice if the call would have to wait for one. */
+struct slice nodeless_ready_node(const struct request *r);
 /* Returns whether an async call that is not acknowledged yet would be refused right after that, since no node can take
  * it. A client that leaves at the acknowledgement would miss the refusal. */
 bool nodeless_is_hopeless(const struct request *r);

@@ -492,6 +492,10 @@ static void an_exposed_result_does_not_go_out_without_its_after_hook(void **stat
         enum call_outcome outcome;
         const char *value, *push;
     } rows[] = {{CALL_RETURN, ":ok", OK_PUSH("1")},
+                {CALL_RETURN, "{:ok, %{id: 7}}", OK_PUSH("1")},
+                {CALL_RETURN, ":error", ERROR_PUSH("internal", INTERNAL)},
+                {CALL_RETURN, "{:error, :db_down}", ERROR_PUSH("internal", INTERNAL)},
+                {CALL_RETURN, "{:ok, " RESPONSE("success: true, result: 2") "}", ERROR_PUSH("internal", INTERNAL)},
                 {CALL_EXIT, "{:badarg, []}", ERROR_PUSH("internal", INTERNAL)},
                 {CALL_TIMEOUT, NULL, ERROR_PUSH("internal", INTERNAL)}};
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
