@@ -9,33 +9,41 @@ defmodule Beamgate.Gen.Reachable do
   @typedoc "Tells whether the search enters a module."
   @type searches :: (module() -> boolean())
 
+  # The clauses of each function that the search has yet to enter. A module is read once, when the search reaches it.
+  @typep unseen :: %{module() => %{{atom(), arity()} => [DebugInfo.clause()]}}
+
   @doc "Returns a function that reads a field `params`, in which a changeset keeps `attrs`, or nil."
   @spec params_reader(mfa(), searches()) :: mfa() | nil
-  def params_reader(function, searches?), do: search([function], [], searches?, &reads_params?/1)
+  def params_reader(function, searches?), do: search([function], %{}, searches?, &reads_params?/1)
 
   @doc "Returns a function that calls `put_assoc` or `put_embed`, or nil."
   @spec replacer(mfa(), searches()) :: mfa() | nil
-  def replacer(function, searches?), do: search([function], [], searches?, &replaces?/1)
+  def replacer(function, searches?), do: search([function], %{}, searches?, &replaces?/1)
 
   @doc "Tells whether these functions lead to one that names the module, as a query names its schema."
   @spec names?([mfa()], module(), searches()) :: boolean()
-  def names?(functions, module, searches?), do: search(functions, [], searches?, &(&1 == module)) != nil
+  def names?(functions, module, searches?), do: search(functions, %{}, searches?, &(&1 == module)) != nil
 
-  @spec search([mfa()], seen :: [mfa()], searches(), (Macro.t() -> boolean())) :: mfa() | nil
-  defp search([], _seen, _searches?, _wanted?), do: nil
+  @spec search([mfa()], unseen(), searches(), (Macro.t() -> boolean())) :: mfa() | nil
+  defp search([], _unseen, _searches?, _wanted?), do: nil
 
-  defp search([{module, _, _} = function | rest], seen, searches?, wanted?) do
-    code = if function not in seen and searches?.(module), do: expressions(function), else: []
+  defp search([{module, name, arity} = function | rest], unseen, searches?, wanted?) do
+    functions = unseen[module] || if(searches?.(module), do: clauses_by_function(module), else: %{})
+    {clauses, others} = Map.pop(functions, {name, arity}, [])
+    {code, unseen} = {expressions(clauses), Map.put(unseen, module, others)}
 
     if Enum.any?(code, wanted?),
       do: function,
-      else: search(Enum.flat_map(code, &callees(&1, function)) ++ rest, [function | seen], searches?, wanted?)
+      else: search(Enum.flat_map(code, &callees(&1, function)) ++ rest, unseen, searches?, wanted?)
   end
 
-  @spec expressions(mfa()) :: [Macro.t()]
-  defp expressions({module, name, arity}) do
-    for {{^name, ^arity}, _, _, clauses} <- DebugInfo.definitions(module),
-        {_, patterns, guards, body} <- clauses,
+  @spec clauses_by_function(module()) :: %{{atom(), arity()} => [DebugInfo.clause()]}
+  defp clauses_by_function(module),
+    do: for({function, _, _, clauses} <- DebugInfo.definitions(module), into: %{}, do: {function, clauses})
+
+  @spec expressions([DebugInfo.clause()]) :: [Macro.t()]
+  defp expressions(clauses) do
+    for {_, patterns, guards, body} <- clauses,
         expression <- [patterns, guards, body] |> Macro.prewalk(&without_keys/1) |> Macro.prewalker(),
         do: expression
   end
