@@ -54,7 +54,10 @@ before(async () => {
   write(dir, "lib/chat.ex", fill(block("broadcasts.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
   write(dir, "lib/policy.ex", `defmodule MyApp.Policy do\n${block("expose.md", "elixir", "may_delete?")}end\n`);
   write(dir, "lib/auth.ex", `defmodule MyApp.Auth do\n${block("authentication.md", "elixir", "banned?")}end
-  defmodule MyApp.Accounts, do: def(get_user_by_api_token(token), do: token && %{id: 7, banned?: token == "banned"})`);
+  defmodule MyApp.Accounts do
+    def get_user_by_api_token(token), do: token && %{id: 7, banned?: token == "banned"}
+    def moderator?(user_id), do: user_id == "mo"
+  end`);
   write(dir, "lib/json.ex", JSON_STAND_IN);
   write(dir, "mix.exs", `defmodule Shop.MixProject do
     use Mix.Project
@@ -78,7 +81,9 @@ it("services.md and expose.md: the options of a FunConfig, and the caller", asyn
 it("expose.md: the callback lets only a moderator delete a spammer", async () => {
   assert.equal((await call("shop/delete", { id: 1 })).status, 200);
   assert.equal((await call("shop/delete", { id: 1, reason: "spam" })).status, 403);
-  assert.equal((await call("shop/delete", { id: 1, reason: "spam" }, { scope: "moderator" })).status, 200);
+  assert.equal((await call("shop/delete", { id: 1, reason: "spam" }, { scope: "moderator" })).status, 403);
+  const byModerator = await post(gateway, "/api/shop/delete", { id: 1, reason: "spam" }, bearer(jwt("mo")));
+  assert.equal(byModerator.status, 200);
 });
 
 it("authentication.md: the connect function admits a user, unless the user is banned", async () => {

@@ -28,7 +28,8 @@ defmodule Beamgate.Project.Sessions do
 
       builder != nil and Enum.any?(functions, &needs_role?(&1.fields)) and not has_roles?(builder) ->
         "#{place} allows a role, and an open socket would keep a role that its user has lost. Add roles/1 to " <>
-          "#{inspect(builder)}, as in: def roles(scope), do: scope.user.roles"
+          "#{inspect(builder)}, as in: def roles(scope), do: scope.user.roles. It is asked only for callers " <>
+          "that have a session"
 
       true ->
         nil
