@@ -118,8 +118,9 @@ describe("gaps", { concurrency: 3 }, () => {
   inCluster("a member of a relay group stays accepted when a node starts (R-117)", async ({ run, svc, one }) => {
     const relay = (fun, args) => svc.run(`:rpc.call(:"${one.node}", PhoenixGenApi.Relay, :${fun}, ["c", ${args}])`);
     assert.equal(await relay("create_group", ':private, "boss", nil'), ":ok");
-    const ann = await join(one, "club:c", "", "ann");
+    assert.equal(await relay("join_group", '"ann", nil'), "{:ok, :pending}");
     assert.equal(await relay("accept_member", '"boss", "ann"'), ":ok");
+    const ann = await join(one, "club:c", "", "ann");
     const third = await run.beam("third");
     await startPubSub(third);
     await third.run(`Node.connect(:"${svc.node}")`);
@@ -247,6 +248,8 @@ describe("gaps", { concurrency: 3 }, () => {
     let own = await listen();
     await app.run('App.Endpoint.broadcast("news:1", "n", %{n: 1})');
     await say(svc, "news:1", 2, { dispatcher: "MyApp.ToNobody" });
+    assert.deepEqual(await next({ conn: own }), PHX_ERROR);
+    await own.join("news:1", "2");
     await say(svc, "news:1", 3);
     assert.deepEqual(await next({ conn: own }), ["n", { n: 3 }]);
     await one.waitLine(/dispatcher of its own.*MyApp.ToNobody/);
