@@ -97,9 +97,24 @@ it("keeps the token out of a crash's event, also without its prefix, and in a st
   assert.doesNotMatch(node.log(1000) + gateway.log(1000), new RegExp(desk.SECRET));
 });
 
+it("shows only plain words of a crash that follows a reading of the token, in whatever spelling (F-1622)", async () => {
+  await node.run(':persistent_term.put({:state, "own"}, :store_is_down)');
+  await call("own", "r8", "fail", { message: "" });
+  const given = 'for %{reason: {:noproc, {GenServer, :call, [_, all, _]}}} <- Recorder.of(:event, "r8"), one <- all';
+  const shown = JSON.parse(await node.run(`${given}, do: to_string(one)`));
+  assert.deepEqual(shown.map((text) => text.replace(/[*\s]/g, "")), ["", "", "", "", "", "thestorehasno"]);
+  // A scope that has returned is done with the token.
+  await node.run(':persistent_term.put({:state, "own"}, :decodes)');
+  await call("own", "r9", "fail", { message: "ticket 12 has no owner" });
+  assert.equal(await pick("r9", "e[:reason] && e.reason.message"), '[nil, "ticket 12 has no owner"]');
+  await node.waitLine(/ticket 12 has no owner/);
+  assert.doesNotMatch(node.log(1000) + gateway.log(1000), new RegExp(desk.SECRET));
+});
+
 it("gives each call of a batch its own Logger metadata, without an id that could forge a line (F-1621)", async () => {
-  const forged = [..." \n\x1b\u0085\u00a0\u2028\u202e\u3000"].map((separator) => `1${separator}user_id=admin`);
-  const ids = ["é-1", ...forged, "last"];
+  const forged = [..." \n\x1b\u0085\u00a0\u2028\u202e\u3000"].map((separator) => `1${separator}admin`);
+  forged.push("user_id=admin");
+  const ids = ["é-1", ...forged, "bGFzdA=="];
   const common = { call: "helpdesk/log_in", tries: 1 };
   const expected = ids.map((id) => ({ ...common, user_id: "ada", ...(!forged.includes(id) && { request_id: id }) }));
   assert.deepEqual(await byChannel("ada", ids), expected);

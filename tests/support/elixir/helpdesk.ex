@@ -5,6 +5,10 @@ defmodule Helpdesk do
 
   defstruct [:user]
 
+  # Such a session is an encoded term, as in the generated Caller of an application with its own login.
+  def connect(_params, %{auth_token: "own." <> _ = token}),
+    do: {:ok, %{user_id: "own", session: :erlang.term_to_binary(%{"token" => token})}}
+
   def connect(_params, %{auth_token: token}) when is_binary(token),
     do: {:ok, %{user_id: URI.decode(hd(String.split(token, "."))), session: "api:" <> token}}
 
@@ -17,7 +21,16 @@ defmodule Helpdesk do
       nil -> %__MODULE__{user: user}
       :banned -> nil
       :outage -> Map.fetch!(%{token: caller.session.()}, :connection)
+      :decodes -> tap(%__MODULE__{user: user}, fn _ -> own_token(caller) end)
+      :store_is_down -> GenServer.call(TokenStore, spellings(own_token(caller)))
     end
+  end
+
+  defp own_token(caller), do: :erlang.binary_to_term(caller.session.())["token"]
+
+  defp spellings(token) do
+    wrapped = inspect(token, binaries: :as_binaries, pretty: true)
+    [token, <<255>> <> token, to_charlist(token), Base.encode64(token), wrapped, "the store has no #{token}"]
   end
 
   defp note(key), do: :ets.update_counter(__MODULE__, key, 1, {key, 0})
@@ -48,8 +61,9 @@ defmodule Helpdesk do
 
   ## Downloads
 
-  @spec export(:file | :binary | :lines | :fails | :stalls | :missing, String.t(), non_neg_integer, String.t()) ::
-          String.t()
+  @type kind :: :file | :binary | :lines | :fails | :stalls | :gated | :missing
+
+  @spec export(kind, String.t(), non_neg_integer, String.t()) :: String.t()
   @expose allow: :anyone
   def export(kind, text, count \\ 1, name \\ "export.csv"),
     do: Beamgate.Files.download_url({__MODULE__, :content, [kind, text, count]}, name)
@@ -64,9 +78,22 @@ defmodule Helpdesk do
       :lines -> Stream.transform(lines, fn -> nil end, &{[&1], &2}, fn _ -> note(:closed) end)
       :fails -> Stream.concat(lines, Stream.repeatedly(fn -> raise "the export has failed" end))
       :stalls -> Stream.concat(lines, Stream.timer(600_000))
+      :gated -> Stream.concat(lines, Stream.map([text], &after_gate/1))
       :missing -> raise Helpdesk.NoResultsError
     end
   end
+
+  defp after_gate(text), do: Enum.find_value(Stream.interval(20), fn _ -> File.exists?("gate") && text end)
+
+  @spec export_token(Beamgate.Service.caller(), boolean) :: String.t()
+  @expose allow: :any_authenticated
+  def export_token(caller, reads_early) do
+    source = if reads_early, do: own_token(caller), else: caller
+    Beamgate.Files.download_url({__MODULE__, :leak_own, [source]}, "export.csv")
+  end
+
+  def leak_own(%{} = caller), do: leak_own(own_token(caller))
+  def leak_own(token), do: Map.fetch!(%{token: token}, :exporter)
 
   ## Spans
 
@@ -79,6 +106,10 @@ defmodule Helpdesk do
   @spec crash(Beamgate.Service.caller()) :: term
   @expose allow: :any_authenticated
   def crash(caller), do: leak(caller)
+
+  @spec fail(%__MODULE__{}, String.t()) :: term
+  @expose allow: :any_authenticated
+  def fail(_scope, message), do: raise(message)
 
   @spec crash_later(Beamgate.Service.caller()) :: Enumerable.t()
   @expose allow: :any_authenticated
