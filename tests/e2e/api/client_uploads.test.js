@@ -23,6 +23,7 @@ class Site {
   calls = [];
   puts = [];
   putStatus = 200;
+  user = "ada";
   beforePut = async () => {};
   refusal = () => undefined;
 
@@ -37,7 +38,7 @@ class Site {
   }
 
   get uploadRequest() {
-    const details = { upload_url: `${this.url}/files` };
+    const details = { upload_url: `${this.url}/files`, uploader: this.user };
     return { ...NOT_RUN, code: "failed_precondition", message: "PUT the file", details };
   }
 
@@ -105,6 +106,20 @@ it("runs three uploads at once, and one that waits can be aborted", async (t) =>
   assert.deepEqual(site.calls.map(({ id }) => id).sort(), [0, 1, 2, 3]);
   release();
   assert.deepEqual((await Promise.all(ends)).map(({ data }) => data?.id), [1, 2, 3, undefined, 5, 6]);
+});
+
+it("does not send a file that has waited as the next user", async (t) => {
+  const site = await Site.start(t);
+  const release = site.holdPuts();
+  const ends = [1, 2, 3, 4, 5, 6, 7].map((id) => site.attach({ id }));
+  await eventually(() => site.puts.length >= 3, "three PUTs");
+  site.user = "bob";
+  release();
+  const waited = (await Promise.all(ends)).slice(3);
+  assert.equal(site.puts.length, 3);
+  assert.deepEqual(waited.map(facts), Array(4).fill(["unavailable", "not_run", true]));
+  const own = await Promise.all([1, 2, 3, 4].map((id) => site.attach({ id })));
+  assert.deepEqual(own.map(({ data }) => data?.id), [1, 2, 3, 4]);
 });
 
 it("sends no bytes for a refused call, nor for a function's own error that names a URL", async (t) => {

@@ -198,6 +198,22 @@ it("asks the scope again at the GET, and refuses if that fails", async () => {
   assert.doesNotMatch(near.log() + far.log(), new RegExp(desk.SECRET));
 });
 
+it("keeps the token out of the crash of a download's function (F-1622)", async () => {
+  for (const reads_early of [false, true]) {
+    const from = far.lines.length;
+    const { json: url } = await call("own", "export_token", { reads_early });
+    assert.equal((await read(await get(url, FAR))).status, 500);
+    await far.waitLine(/key :exporter not found/, 15000, from);
+  }
+  assert.doesNotMatch(near.log(1000) + far.log(1000), new RegExp(desk.SECRET));
+});
+
+it("tells the client whether two first steps are those of one user (F-1631)", async () => {
+  const uploader = async (user) => (await attach(user, describe(BYTES))).json.details.uploader;
+  const [ada, again, bob] = await Promise.all(["ada", "ada", "bob"].map(uploader));
+  assert.deepEqual([ada === again, ada === bob], [true, false]);
+});
+
 it("describes an upload in OpenAPI", async () => {
   await awaitTypes(gateway);
   const { paths } = JSON.parse((await gateway.get("/api/openapi.json")).body);
@@ -247,11 +263,27 @@ it("fails the downloads of many users when the link between the nodes breaks", a
   await Promise.all(failed);
 });
 
+it("names both nodes in the log if they cannot connect (F-1638)", async () => {
+  const [file, url] = [await send("ada", BYTES, FAR), await exportUrl({ kind: "binary" })];
+  const [nearFrom, farFrom] = [near.lines.length, far.lines.length];
+  await near.run(`Node.set_cookie(:"${far.node}", :another); Node.disconnect(:"${far.node}")`);
+  try {
+    uploadUrl(await attach("ada", file));
+    assert.equal((await read(await get(url, FAR))).status, 503);
+    await near.waitLine(new RegExp(`${near.node} cannot reach ${far.node}`), 15000, nearFrom);
+    await far.waitLine(new RegExp(`${far.node} cannot reach ${near.node}`), 15000, farFrom);
+  } finally {
+    await near.run(`Node.set_cookie(:"${far.node}", Node.get_cookie())`);
+  }
+  await eventually(async () => (await attach("ada", file)).status === 200, "the nodes connect again");
+  await noFileIsLeft();
+});
+
 it("asks for the file again, and keeps no part, when its node dies during the copy", async () => {
   // This holder stalls after its first part.
   const receipt = await far.run(`alias Beamgate.Files.{Token, Transfer}
     holder = spawn(fn ->
-      {:ok, call} = Transfer.await_claim(:infinity)
+      {:ok, call} = Transfer.await_claim(600_000)
       Transfer.tell(call, :parts_follow)
       Transfer.write(call, Stream.concat([:binary.copy("x", 100_000)], Stream.timer(600_000)))
     end)

@@ -22,6 +22,11 @@ defmodule Beamgate.Files.Token do
   @spec seal(binary(), content()) :: String.t()
   def seal(secret, content), do: Plug.Crypto.encrypt(secret, @salt, content, max_age: @max_age_s)
 
+  @doc "Returns a text that is the same for each upload of a user, and does not reveal the id."
+  @spec uploader(module(), user_id :: term()) :: String.t()
+  def uploader(endpoint, user_id),
+    do: Base.url_encode64(:crypto.macN(:hmac, :sha256, secret(endpoint), "beamgate uploader #{inspect(user_id)}", 12))
+
   @doc "Takes anything that a client has sent."
   @spec open(binary(), term()) :: content() | nil
   def open(secret, token) do

@@ -9,11 +9,16 @@ defmodule Beamgate.Files.Transfer do
   @typedoc "The process at the other end, and the tag of the messages. The tag is also the reader's monitor."
   @type peer :: {pid(), reference()}
 
+  @typedoc "The holder has ended, or its node cannot be reached."
+  @type loss :: :gone | :unreachable
+
   @part_bytes 256_000
+  # An honest client claims its file at once. An abandoned file delays a node's stop by no more than this.
+  @prompt_ms 3_000
 
   ## The reader
 
-  @doc "Returns the holder's first answer, or `:gone`. Call `close/1` afterwards."
+  @doc "Returns the holder's first answer, or a `t:loss/0`. Call `close/1` afterwards."
   @spec claim(pid()) :: {peer(), term()}
   def claim(holder) do
     tag = Process.monitor(holder)
@@ -38,21 +43,65 @@ defmodule Beamgate.Files.Transfer do
   end
 
   @spec next(peer()) :: term()
-  defp next({_, tag}) do
+  defp next({holder, tag}) do
     receive do
       {^tag, message} -> message
+      {:DOWN, ^tag, _, _, :noconnection} -> unreachable(node(holder))
       {:DOWN, ^tag, _, _, _} -> :gone
     end
   end
 
+  @spec unreachable(node()) :: :unreachable
+  defp unreachable(other) do
+    :logger.warning(
+      "beamgate: a file's transfer has failed, because #{node()} cannot reach #{other}. " <>
+        "Unless that node has stopped, check their cookie, names and distribution ports"
+    )
+
+    :unreachable
+  end
+
   ## The holder
 
-  @spec await_claim(timeout()) :: {:ok, peer()} | :expired
+  @doc "Starts a process for which a stopping node waits (F-1639). beamgate_drain knows it by its initial call."
+  @spec spawn_holder((() -> term())) :: pid()
+  def spawn_holder(work) do
+    :persistent_term.put(:beamgate_file_holders, {__MODULE__, :run_holder, 1})
+    spawn(__MODULE__, :run_holder, [work])
+  end
+
+  @spec run_holder((() -> result)) :: result when result: var
+  def run_holder(work), do: work.()
+
+  @spec await_claim(pos_integer()) :: {:ok, peer()} | :expired
   def await_claim(ms) do
     receive do
       {__MODULE__, :claim, reader} -> {:ok, reader}
     after
+      @prompt_ms -> await_late_claim(max(ms - @prompt_ms, 0))
+    end
+  end
+
+  @spec await_late_claim(non_neg_integer()) :: {:ok, peer()} | :expired
+  defp await_late_claim(ms) do
+    receive do
+      {__MODULE__, :claim, reader} -> {:ok, reader}
+      :beamgate_node_stops -> :expired
+    after
       ms -> :expired
+    end
+  end
+
+  @doc "Refuses all claims until the monitored process has ended."
+  @spec refuse_claims(monitor :: reference()) :: :ok
+  def refuse_claims(monitor) do
+    receive do
+      {__MODULE__, :claim, reader} ->
+        tell(reader, :gone)
+        refuse_claims(monitor)
+
+      {:DOWN, ^monitor, _, _, _} ->
+        :ok
     end
   end
 
