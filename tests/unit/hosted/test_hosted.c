@@ -683,6 +683,19 @@ static void without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay
         assert_int_equal(rig.clients[i].close_code, i == 0 || i == 3 ? CLOSE_RESTART : 0);
 }
 
+/* Absinthe's channels crash when Absinthe.Subscription stops, which is just before the endpoint does. */
+static void a_client_whose_only_channel_has_crashed_is_closed_too(void **state)
+{
+    (void)state;
+    rig.settings.on_node_loss = by_default;
+    const handle_t id = connect_to(0, "__absinthe__:control");
+    tell_frame(id, SLICE_LIT("[\"1\",\"1\",\"__absinthe__:control\",\"phx_error\",{}]"));
+    assert_int_equal(hosted_topics(rig.h), 0);
+    tell(id, "leaving");
+    rig_turn(1);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
 static void tell_of_shutdown(enum shutdown_step step)
 {
     rig.h->o.awaits_saves = true;
@@ -1018,6 +1031,7 @@ int main(void)
         TEST(a_move_without_a_node_does_not_hold_a_drain),
         TEST(the_joins_of_the_first_second_keep_the_pace),
         TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
+        TEST(a_client_whose_only_channel_has_crashed_is_closed_too),
         TEST(a_first_join_is_held_until_the_old_application_has_ended),
         TEST(a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop),
         TEST(absinthes_messages_are_never_held),
