@@ -427,7 +427,8 @@ class Run {
       .replaceAll("@NAME@", `${name}@127.0.0.1`)
       .replaceAll("@COOKIE_FILE@", this.cookieFile)
       .replaceAll("@ROOT@", ROOT);
-    if (needsDefaults(binary) && !/^defaults:/m.test(text)) text += "\ndefaults: 1.3\n";
+    if (!text.endsWith("\n")) text += "\n"; // Tests append lines to the file.
+    if (needsDefaults(binary) && !/^defaults:/m.test(text)) text += "defaults: 1.3\n";
     if (this.borrows) text = withRequests(text, "borrow_configs: true");
     const watched = isWatched(text, { env: { ...this.env, ...env }, via });
     if (watched && ALL_WATCHERS) text = withAllWatchers(text);
