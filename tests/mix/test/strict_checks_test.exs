@@ -9,7 +9,7 @@ defmodule StrictChecksTest do
   defp start(name, more) do
     {module, wrapper, []} = Enum.find(elem(Desks.get_config(), 1), &(&1.request_type == name)).mfa
     usual = %{stream_pid: self(), stream_credit: 1_000_000, user_id: "ada", scope_check_interval_ms: 1}
-    info = usual |> Map.put(:strict_checks, true) |> Map.merge(more)
+    info = Map.merge(usual, more)
     Task.start_link(module, wrapper, [info])
   end
 
@@ -109,10 +109,10 @@ defmodule StrictChecksTest do
     refute_received {:result, _}
   end
 
-  test "F-7401: a check that crashes, or is not strict, keeps the subscriber and sends its notice" do
-    subscriber = start_twin(fn -> :ok end, %{strict_checks: false})
+  test "F-7401: a check that crashes keeps the subscriber and sends its notice" do
+    subscriber = start_twin(fn -> :ok end)
 
-    for body <- [fn -> :blue end, fn -> raise "the database is away" end, fn -> Process.exit(self(), :kill) end] do
+    for body <- [fn -> raise "the database is away" end, fn -> Process.exit(self(), :kill) end] do
       answer(:scope, body)
       assert_notice()
       assert Process.alive?(subscriber)
@@ -133,12 +133,6 @@ defmodule StrictChecksTest do
     start_feed(@member)
     for _ <- 1..2, do: scope(%{@member | rooms: [2, 1], seen: {:at, ~U[2026-02-02 00:00:00Z]}})
     for _ <- 1..2, do: scope(make_ref())
-    assert_goes_on()
-  end
-
-  test "F-7402: a check that is not strict compares nothing" do
-    start_feed(:red, %{strict_checks: false})
-    for _ <- 1..2, do: scope(:blue)
     assert_goes_on()
   end
 
