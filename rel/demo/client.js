@@ -10,11 +10,20 @@ const ROOT = path.resolve(__dirname, "..", "..");
 const PHOENIX_JS = path.join(ROOT, "node_modules/phoenix/priv/static/phoenix.min.js");
 const CONSOLE_JS = path.join(ROOT, "c_src/edge/console_client.js");
 
+function decode(frame, callback) {
+  const [join_ref, ref, topic, event, payload] = JSON.parse(frame);
+  callback({ join_ref, ref, topic, event, payload });
+}
+
 // The console's client takes a path on its page's host.
 function consoleSocket() {
   const globals = { setTimeout, clearTimeout, setInterval, clearInterval, JSON, WebSocket };
   const { Socket } = vm.runInNewContext(`${fs.readFileSync(CONSOLE_JS, "utf8")}; Phoenix`, globals);
   return class extends Socket {
+    constructor(url, options) {
+      super(url, { params: {}, transport: WebSocket, decode, ...options });
+    }
+
     url() {
       return `${this.path}/websocket?${new URLSearchParams({ ...this.params, vsn: "2.0.0" })}`;
     }
