@@ -81,7 +81,7 @@ async function measureAll(gateway, blog) {
 rig.measure(async (run) => {
   run.pair = rig.certificate(run);
   const blog = await startBlog(run);
-  console.log(`messages: CPU of gateway and node for a call, ${CLIENTS} busy clients, medians of ${rig.ROUNDS} rounds\n`);
+  console.log(`messages: CPU of gateway and node, ${CLIENTS} busy clients, medians of ${rig.ROUNDS} rounds\n`);
   await measureAll(await startGateway(run, "gateway"), blog);
   if (!process.env.BASELINE) return;
   console.log("\nThe same with the program of BASELINE:\n");
