@@ -106,7 +106,7 @@ defmodule FieldsTest do
 
     for _ <- 1..2000, returned <- [grouped(4)] do
       Blog.prepare(fn -> returned end)
-      refute inspect(apply(Blog, posts, []), limit: :infinity) =~ "secret", inspect(returned)
+      refute inspect(apply(Blog, posts, [%{}]), limit: :infinity) =~ "secret", inspect(returned)
     end
   end
 
@@ -197,7 +197,7 @@ defmodule FieldsTest do
     assert answer("posts", rows) == {:ok, written}
     Blog.prepare(fn -> rows end)
     {:ok, [%{mfa: {Blog, posts, []}} | _]} = Blog.get_config()
-    assert Enum.count(apply(Blog, posts, []), &is_binary(&1.at)) in 1000..2000
+    assert Enum.count(apply(Blog, posts, [%{}]), &is_binary(&1.at)) in 1000..2000
   end
 
   defp scalars do

@@ -15,7 +15,7 @@ defmodule HeapTest do
     end)
 
     for _ <- 1..count do
-      {call, _} = Process.spawn(fn -> apply(Blog, posts, []) end, [:monitor | options])
+      {call, _} = Process.spawn(fn -> apply(Blog, posts, [%{}]) end, [:monitor | options])
       assert_receive {:waits, ^call}, @wait_ms
       call
     end
