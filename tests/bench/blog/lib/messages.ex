@@ -66,7 +66,9 @@ defmodule Blog.MessageController do
   @spec answer(map) :: term
   defp answer(%{"text" => text}), do: Messages.take_text(text)
   defp answer(%{"lines" => lines}), do: Messages.take_lines(for line <- lines, do: cast!(line, @line))
-  defp answer(%{"payments" => all}), do: Messages.take_payments(for each <- all, do: cast!(each, @payments[each["kind"]]))
+
+  defp answer(%{"payments" => all}),
+    do: Messages.take_payments(for each <- all, do: cast!(each, @payments[each["kind"]]))
 
   defp answer(%{"name" => name, "count" => count}) when name in ~w(text floats times),
     do: apply(Messages, String.to_existing_atom(name), [count])
