@@ -111,6 +111,14 @@ it("shows only plain words of a crash that follows a reading of the token, in wh
   assert.doesNotMatch(node.log(1000) + gateway.log(1000), new RegExp(desk.SECRET));
 });
 
+it("keeps a token that the scope has taken out of an encoded session out of a later crash (F-1622)", async () => {
+  await node.run(':persistent_term.put({:state, "own"}, :keeps)');
+  await call("own", "r10", "fail", { message: "" });
+  const shown = await node.run('inspect(for %{reason: _} = e <- Recorder.of(:event, "r10"), do: e)');
+  assert.match(shown, /name: \\"own\\"/);
+  assert.doesNotMatch(shown, new RegExp(desk.SECRET));
+});
+
 it("gives each call of a batch its own Logger metadata, without an id that could forge a line (F-1621)", async () => {
   const forged = [..." \n\x1b\u0085\u00a0\u2028\u202e\u3000"].map((separator) => `1${separator}admin`);
   forged.push("user_id=admin");

@@ -22,6 +22,7 @@ defmodule Helpdesk do
       :banned -> nil
       :outage -> Map.fetch!(%{token: caller.session.()}, :connection)
       :decodes -> tap(%__MODULE__{user: user}, fn _ -> own_token(caller) end)
+      :keeps -> %__MODULE__{user: %{name: user, token: own_token(caller)}}
       :store_is_down -> GenServer.call(TokenStore, spellings(own_token(caller)))
     end
   end
@@ -109,6 +110,7 @@ defmodule Helpdesk do
 
   @spec fail(%__MODULE__{}, String.t()) :: term
   @expose allow: :any_authenticated
+  def fail(%{user: %{} = user}, _message), do: Map.fetch!(user, :tenant)
   def fail(_scope, message), do: raise(message)
 
   @spec crash_later(Beamgate.Service.caller()) :: Enumerable.t()
