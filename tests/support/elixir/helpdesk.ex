@@ -6,7 +6,8 @@ defmodule Helpdesk do
   defstruct [:user]
 
   # Such a session is an encoded term, as in the generated Caller of an application with its own login.
-  def connect(_params, %{auth_token: "own." <> _ = token}),
+  # OTP 29 does not load what OTP 25 makes of the pattern `"own." <> _`.
+  def connect(_params, %{auth_token: token}) when binary_part(token, 0, 4) == "own.",
     do: {:ok, %{user_id: "own", session: :erlang.term_to_binary(%{"token" => token})}}
 
   def connect(_params, %{auth_token: token}) when is_binary(token),

@@ -11,7 +11,8 @@ defmodule TestApp.Presence do
   @silence 30_000
 
   def start do
-    _ = :pg.start(Phoenix.PubSub) # TestPubSub may have done so
+    # TestPubSub may have done so
+    _ = :pg.start(Phoenix.PubSub)
     {:ok, _} = GenServer.start(__MODULE__, nil, name: @group)
     :ok
   end
@@ -27,7 +28,7 @@ defmodule TestApp.Presence do
   def list(topic), do: GenServer.call(@group, {:list, topic})
 
   # As an application's own fetch/2: it knows users by their keys. In "private:" topics it also removes things.
-  def fetch("private:" <> _, presences) do
+  def fetch(topic, presences) when binary_part(topic, 0, 8) == "private:" do
     if :persistent_term.get(:fetch_fails, false), do: raise("the database is down")
     hidden = :persistent_term.get(:hidden_devices, [])
 
@@ -38,7 +39,9 @@ defmodule TestApp.Presence do
   end
 
   def fetch(topic, presences) when is_binary(topic) do
-    for {key, %{metas: [_ | _]} = entry} <- presences, into: %{}, do: {key, Map.put(entry, :user, %{name: "Name of " <> key})}
+    for {key, %{metas: [_ | _]} = entry} <- presences,
+        into: %{},
+        do: {key, Map.put(entry, :user, %{name: "Name of " <> key})}
   end
 
   @impl true
@@ -121,8 +124,16 @@ defmodule TestApp.Presence do
     %{^who => %MapSet{} = tags} = delta.clouds
     old = fn {_, clock} = tag -> clock <= Map.get(delta.context, who, 0) or MapSet.member?(tags, tag) end
     kept = for {tag, value} <- other.values, not old.(tag) or is_map_key(delta.values, tag), into: %{}, do: {tag, value}
-    new = for {{^who, clock}, {pid, _, _, %{phx_ref: _}}} = value <- delta.values, clock > other.clock, is_pid(pid), do: value
-    if from > other.clock, do: other, else: %{other | clock: max(to, other.clock), values: Map.merge(kept, Map.new(new))}
+
+    new =
+      for {{^who, clock}, {pid, _, _, %{phx_ref: _}}} = value <- delta.values,
+          clock > other.clock,
+          is_pid(pid),
+          do: value
+
+    if from > other.clock,
+      do: other,
+      else: %{other | clock: max(to, other.clock), values: Map.merge(kept, Map.new(new))}
   end
 
   defp delta(s) do
