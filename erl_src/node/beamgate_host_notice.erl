@@ -4,7 +4,7 @@
 %% if the shutdown has done nothing yet. Any exemption from that rule loses confirmed writes in some application.
 -module(beamgate_host_notice).
 
--export([stop_endpoint/3, is_untouched/1, report_end/0, forecast/1]).
+-export([stop_endpoint/3, is_untouched/1, is_wanted/0, report_end/0, forecast/1]).
 
 -define(LATE_MS, 3250). % A notice that began later could end after Fly.io's SIGKILL, which comes after 5 s.
 -define(ASK_MS, 100). % A supervisor answers only when it has started all its children.

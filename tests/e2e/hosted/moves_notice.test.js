@@ -186,6 +186,20 @@ it("but if something has stopped, they close before the wait for pages (H-7208)"
   await old.exited;
 });
 
+it("by default they close before the wait for pages too, as with Phoenix alone (H-7208)", async (t) => {
+  const scene = await rig.deploy(t, many(2), { ...DEFAULTS, ...WITH_PAGES });
+  const { old, next, clients } = scene;
+  const { page } = await startPage(scene);
+  old.process.kill("SIGTERM");
+  await movedTo(clients, next);
+  checkClosed(clients);
+  const isOwner = "{:dictionary, keys} <- [Process.info(pid, :dictionary)], {:beamgate_pages_warden, _} <- keys";
+  assert.equal(await old.run(`for pid <- Process.list(), ${isOwner}, do: :waits`), "[:waits]");
+  await openSoon(old, "page");
+  assert.equal((await page).body, "done");
+  await old.exited;
+});
+
 it("joins wait too if prep_stop/1 stops the web server, and its sockets pass on a last reply (H-7210)", async (t) => {
   const stopServer = "Supervisor.terminate_child(Moves.Endpoint, {Moves.Endpoint, :http})";
   const scene = await deployAfter(t, `Moves.add_prep_stop(quote(do: (${stopServer}; Process.sleep(500))))`);
