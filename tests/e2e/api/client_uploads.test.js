@@ -31,7 +31,10 @@ class Site {
     const site = new Site();
     const server = http.createServer((request, response) => site.serve(request, response).catch(() => {}));
     await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
-    t.after(() => server.close().closeAllConnections());
+    t.after(() => {
+      server.close();
+      server.closeAllConnections();
+    });
     site.url = `http://127.0.0.1:${server.address().port}`;
     site.api = createHttpClient(`${site.url}/api`, { retries: 3 });
     return site;
