@@ -15,6 +15,7 @@ defmodule FieldsProductionTest do
   test "F-212: in production, a write that returns the map of an Ecto.Multi succeeds, and is logged", %{tmp_dir: folder} do
     Mix.env(:prod)
     on_exit(fn -> Mix.env(:test) end)
+    Code.put_compiler_option(:debug_info, true)
     modules = Code.compile_string(@source)
     for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
     Code.prepend_path(folder)
