@@ -9,6 +9,7 @@ const { promisify } = require("node:util");
 const { Conn } = require("../client");
 const { ROOT, Run, atLast, eventually, freePort } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
+const { awaitTypes } = require("../support/descriptions");
 const { SECRET, jwt, startLine } = require("../support/till");
 
 const PASSWORD = "open sesame";
@@ -71,6 +72,7 @@ sockets:
     auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}]
     channels: [{topic: "api:*", functions: ["*/*"]}]
 services: [{service: polls, nodes: [polls@127.0.0.1], module: Polls, function: get_config}]`);
+  await awaitTypes(gateway); // The page draws its forms anew when the descriptions arrive.
   line = await startLine(admin, 0);
   browser = await launchBrowser();
 });
