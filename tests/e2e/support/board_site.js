@@ -12,6 +12,7 @@ const { SECRET, compileClient, jwt } = require("./till");
 
 const PACKAGE = "erl_src/lib/beamgate/service erl_src/lib/beamgate/service.ex";
 const CLIENT = "rel/client/typed_client.ts";
+const BOARD = "tests/data/exposed/board.ex";
 const shell = promisify(exec);
 let started = 0;
 
@@ -20,10 +21,10 @@ async function buildReleases(run, earlierProgram = RELEASE.program) {
   const earlier = `${run.dir}/earlier`;
   fs.mkdirSync(`${run.dir}/database`);
   fs.mkdirSync(earlier);
-  await shell(`git archive ${RELEASE.commit} ${PACKAGE} ${CLIENT} | tar -x -C ${earlier}`, { cwd: ROOT });
+  await shell(`git archive ${RELEASE.commit} ${PACKAGE} ${CLIENT} ${BOARD} | tar -x -C ${earlier}`, { cwd: ROOT });
   async function build(name, cwd, binary) {
     const ebin = `${run.dir}/ebin-${name}`;
-    await shell(`elixirc -o ${ebin} ${PACKAGE} ${ROOT}/tests/data/exposed/board.ex`, { cwd });
+    await shell(`elixirc -o ${ebin} ${PACKAGE} ${BOARD}`, { cwd });
     return { binary, ebin, client: runInThisContext(compileClient(fs.readFileSync(`${cwd}/${CLIENT}`, "utf8"))) };
   }
   return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, earlierProgram) };
