@@ -16,24 +16,24 @@ TEST_CFLAGS := -I. -Itests/support
 
 .PHONY: test check test-more test-build deps erl_src cli
 
-RUN_ALL = GCC_BUILD=$(if $(UNOPTIMIZED),$(BUILD),build/gcc) node tests/run_all.js
+RUN_ALL = GCC_BUILD=$(if $(UNOPTIMIZED),$(BUILD),build/gcc) node tests/runner/run_all.js
 
 test: ## install what is missing, then the unit tests and the quick end-to-end tests (ONLY="unit e2e" for some steps)
-	$(Q)sh tests/setup.sh test
+	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL)
 
 check: ## the rest of the gate: linters, recorded releases, the other end-to-end tests, ASan and UBSan
-	$(Q)sh tests/setup.sh test
+	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL) check
 
 test-more: ## the check of a release: slow and timed tests, valgrind, fuzzers, soak, other releases and machines, systemd
-	$(Q)sh tests/setup.sh test
+	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL) more
 
 test-build: all erl_src $(BUILD)/short_memory.so $(OTHER_OBJ)
 
 deps: ## install from Debian and npm what building and all tests need
-	$(Q)sh tests/setup.sh more
+	$(Q)sh rel/setup.sh more
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
 build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex) build/service/.made
@@ -45,7 +45,7 @@ build/service/.made: $(wildcard $(addprefix erl_src/lib/beamgate/,service.ex ser
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@
 
 cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
-	$(Q)sh tests/cli.sh $(BUILD)/beamgate
+	$(Q)sh tests/cli/cli.sh $(BUILD)/beamgate
 
 # ---- Tests in C
 
@@ -187,7 +187,7 @@ e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests
 
 .PHONY: ex-unit
 ex-unit: all ## the package's ExUnit tests; `mix test` runs this, and takes the usual arguments
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/ex_unit.js
+	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/runner/ex_unit.js
 
 # Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
 # ELIXIR_BIN: the folder of another Elixir and OTP for the real libraries; the gateway is built with the usual one.
@@ -231,7 +231,7 @@ phoenix-dashboard-main: all erl_src
 docs: export MIX_ENV := docs
 docs: ## `mix docs` into doc/, which may have no warning or dead link (needs Elixir 1.15, and hex or DEPS_DIR)
 	$(Q)$(PEER_PATH) $(GET_DEPS) && mix docs --warnings-as-errors
-	$(Q)node tests/doc_links.js doc
+	$(Q)node tests/checks/doc_links.js doc
 
 # PhoenixGenApi needs Elixir 1.18 or later.
 phoenix-gen-api phoenix-record: export MIX_ENV := prod
@@ -320,7 +320,7 @@ observer-clicks: all erl_src ## clicks through the real Observer for MINUTES=10,
 
 .PHONY: coverage
 coverage: ## list the lines of C that the gate's tests never run (only some: UNITS as T for unit, and T as for e2e)
-	+$(Q)sh tests/coverage.sh "$(UNITS)" "$(T)"
+	+$(Q)sh tests/runner/coverage.sh "$(UNITS)" "$(T)"
 
 # ---- Other systems and machines
 
@@ -351,24 +351,24 @@ debian13: ## build, package and test the last commit in a Debian 13 tree (root; 
 .PHONY: layers arg-types citations tidy cppcheck lint lint-new format
 
 layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or lower layers, that pure code needs no event loop, and that only c_src/system needs Linux
-	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
-	$(Q)sh tests/system_calls.sh $(BUILD)
+	$(Q)sh tests/checks/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
+	$(Q)sh tests/checks/system_calls.sh $(BUILD)
 
 arg-types: ## check that an incomplete argument type does not compile
-	$(Q)sh tests/arg_types.sh $(CC) $(ALL_CFLAGS)
+	$(Q)sh tests/checks/arg_types.sh $(CC) $(ALL_CFLAGS)
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
-	$(Q)sh tests/citations.sh
+	$(Q)sh tests/checks/citations.sh
 
 tidy: all $(OTHER_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
-	$(Q)sh tests/tidy.sh $(BUILD)
+	$(Q)sh tests/checks/tidy.sh $(BUILD)
 
 # With -j, only the build folder lets it follow calls between files. What it finds there does not set its exit code.
 cppcheck: ## cppcheck over the sources
 	$(Q)rm -rf build/cppcheck && mkdir -p build/cppcheck
 	$(Q)cppcheck -j$$(nproc) --cppcheck-build-dir=build/cppcheck \
-		--std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
-		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --output-file=build/cppcheck/findings c_src
+		--std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/lint/cppcheck.cfg \
+		--suppressions-list=tests/lint/cppcheck.suppress --suppress=missingIncludeSystem --output-file=build/cppcheck/findings c_src
 	$(Q)! grep . build/cppcheck/findings
 
 lint: ## clang-tidy over the sources that lint-new skips
@@ -433,12 +433,12 @@ observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer
 demo-build: all erl_src
 
 demo: ## install what is missing, build, start a demo cluster and make some calls (ONCE=1: then end)
-	$(Q)sh tests/setup.sh run
+	$(Q)sh rel/setup.sh run
 	$(Q)$(MAKE) -s demo-build
 	$(if $(UNOPTIMIZED),@echo 'program     $(BUILD)/beamgate is not optimised; run `make` before you measure it')
 	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
 
 screenshots: ## install what is missing, run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png
-	$(Q)sh tests/setup.sh check
+	$(Q)sh rel/setup.sh check
 	$(Q)$(MAKE) -s all erl_src
-	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/screenshots.js
+	$(Q)BEAMGATE=$(BUILD)/beamgate node rel/demo/screenshots.js

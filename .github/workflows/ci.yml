@@ -44,7 +44,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - uses: erlef/setup-beam@v1
         with: {otp-version: "> 0", elixir-version: "> 0"}
-      - run: sh tests/setup.sh test
+      - run: sh rel/setup.sh test
       - run: mix test
       - run: make e2e T="generated_app compat_project manual_exposed"
 
@@ -86,7 +86,7 @@ jobs:
       # PhoenixGenApi needs a newer Elixir than Debian 12 has.
       - uses: erlef/setup-beam@v1
         with: {otp-version: "28", elixir-version: "1.19"}
-      - run: sh tests/setup.sh test
+      - run: sh rel/setup.sh test
       # The guide to a typed API begins with Phoenix's generators.
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends esbuild postgresql-client
       - run: mix archive.install hex phx_new --force

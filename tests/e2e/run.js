@@ -12,8 +12,8 @@ const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
 const readline = require("node:readline");
-const { childrenOf, cpuSinceLastCall, killTree } = require("../process_tree");
-const { addResult, counts, emptyResult, printSummary } = require("../summary");
+const { childrenOf, cpuSinceLastCall, killTree } = require("../runner/process_tree");
+const { addResult, counts, emptyResult, printSummary } = require("../runner/summary");
 
 const JOBS = Number(process.env.E2E_JOBS || 1);
 const TIMEOUT_MS = Number(process.env.E2E_TIMEOUT || 300) * 1000;

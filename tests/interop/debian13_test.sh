@@ -9,7 +9,7 @@ version=$1
 root=$PWD/build/debian13/root
 sources=/src/beamgate-$version
 sh tests/interop/debian13.sh
-sh tests/setup.sh test
+sh rel/setup.sh test
 
 # Files that have not changed keep their time, so that a second run compiles only the rest.
 rm -rf "${root:?}/src/new"

@@ -13,7 +13,7 @@ failed=0
 if [ $# -gt 0 ]; then
     files=$(printf '%s\n' "$@")
 else
-    sh tests/needs_clone.sh "Without FILES, this" || exit 1
+    sh tests/checks/needs_clone.sh "Without FILES, this" || exit 1
     files=$(git ls-files --cached --others --exclude-standard -- . ':!tests/data' | grep -vxFf "$skipped")
 fi
 

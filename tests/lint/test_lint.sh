@@ -1,7 +1,7 @@
 #!/bin/sh
 # Shows that lint.sh accepts a good new file of each language and refuses a bad one, for the right reason.
 cd "$(dirname "$0")/../.." || exit 1
-. tests/expect.sh
+. tests/support/expect.sh
 dir=build/lint/samples
 mkdir -p $dir
 
@@ -33,7 +33,7 @@ lint "a wrong call of a library fails" 1 'lists:seq' sample.erl \
     "$erlang-spec one() -> list().\none() -> lists:seq(a, 2).\n"
 
 # A source archive has no repository.
-for check in tests/tidy.sh tests/citations.sh "tests/lint/lint.sh check"; do
+for check in tests/checks/tidy.sh tests/checks/citations.sh "tests/lint/lint.sh check"; do
     expect "$check fails without git's list of files" 1 'needs a git clone' env GIT_DIR=$dir sh -c "bash $check"
 done
 checks_done

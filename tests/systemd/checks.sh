@@ -4,7 +4,7 @@
 set -u
 root=$(cd "$(dirname "$0")/../.." && pwd)
 deb=$1
-. "$root/tests/expect.sh"
+. "$root/tests/support/expect.sh"
 config=/etc/beamgate/beamgate.yml
 
 unit() { systemctl show beamgate --value --property "$1"; }

@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { childrenOf } = require("../../process_tree");
+const { childrenOf } = require("../../runner/process_tree");
 const { BINARY, ROOT, Run, linesOf } = require("../harness");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}

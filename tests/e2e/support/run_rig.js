@@ -4,7 +4,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
-const { descendants } = require("../../process_tree");
+const { descendants } = require("../../runner/process_tree");
 const { ROOT } = require("../harness");
 const { write } = require("./manual");
 

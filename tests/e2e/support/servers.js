@@ -1,4 +1,4 @@
-// Starts nginx, haproxy and Prometheus as any user: those of the system, or those that tests/setup.sh has unpacked.
+// Starts nginx, haproxy and Prometheus as any user: those of the system, or those that rel/setup.sh has unpacked.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");

@@ -7,9 +7,9 @@ const os = require("node:os");
 const path = require("node:path");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { Child, ROOT, sleep } = require("./e2e/harness");
-const { launchBrowser } = require("./e2e/support/browser");
-const { demoEnv } = require("./e2e/support/demo");
+const { Child, ROOT, sleep } = require("../../tests/e2e/harness");
+const { launchBrowser } = require("../../tests/e2e/support/browser");
+const { demoEnv } = require("../../tests/e2e/support/demo");
 
 const TRAFFIC_S = Number(process.env.TRAFFIC_S || 180);
 const PICTURE = path.join(ROOT, "docs/images/console.png");

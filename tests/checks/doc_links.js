@@ -1,5 +1,5 @@
 // Checks that each link and picture in the output of `mix docs` leads to a file of it, and to an anchor of that file.
-// Usage: node tests/doc_links.js FOLDER
+// Usage: node tests/checks/doc_links.js FOLDER
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");

@@ -1,7 +1,7 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
 // docs/README.md, name only options that exist, and cite no numbered fact. None writes `defaults`.
 // The README has the commands of the guides. No section for users is empty, and no task leads into docs/internals.
-// Usage: node tests/pages.js [--words], which also prints the words of each page.
+// Usage: node tests/checks/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
@@ -29,7 +29,7 @@ const BACKGROUND = {
 };
 const SOURCE_COMMENT = /^\s*(\/?\*|\/\/|%|#)/;
 
-process.chdir(path.join(__dirname, ".."));
+process.chdir(path.join(__dirname, "../.."));
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
 const read = (file) => fs.readFileSync(file, "utf8");
 const prose = (file) => read(file).replace(EXAMPLE, "");

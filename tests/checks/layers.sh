@@ -3,8 +3,8 @@
 # of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
 # libuv nor libwebsockets, also not through other headers.
 # At most six files call each other in a cycle. The folders in `larger` have older cycles, which may not grow.
-# Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
-cd "$(dirname "$0")/.." || exit 1
+# Usage: layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
+cd "$(dirname "$0")/../.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
 function bad(text) { print text; failed = 1 }
 function folder(path) { sub(/\/[^\/]*$/, "", path); return path }

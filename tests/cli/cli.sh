@@ -1,15 +1,15 @@
 #!/bin/sh
 # The command line of the built binary: --version, --help, --check, exit codes, cookies, start and stop. Needs neither
 # epmd nor an Erlang node.
-# Usage: tests/cli.sh path/to/beamgate
+# Usage: tests/cli/cli.sh path/to/beamgate
 set -u
-bin=${1:?usage: tests/cli.sh path/to/beamgate}
-root=$(cd "$(dirname "$0")/.." && pwd)
+bin=${1:?usage: tests/cli/cli.sh path/to/beamgate}
+root=$(cd "$(dirname "$0")/../.." && pwd)
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 unset BEAMGATE_COOKIE BEAMGATE_PUSH_TOKEN NOTIFY_SOCKET
 export XDG_RUNTIME_DIR="$tmp"
-. "$root/tests/expect.sh"
+. "$root/tests/support/expect.sh"
 
 # Everything but the cookie, without a port of its own.
 printf 'node: {name: cli@127.0.0.1, epmd: false}\nlisten: {port: 0}\n%s\n' \

@@ -7,13 +7,13 @@ const { spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
-const { demoEnv } = require("./e2e/support/demo");
-const { realPeers } = require("./hosted/real_peers");
+const { demoEnv } = require("../e2e/support/demo");
+const { realPeers } = require("../hosted/real_peers");
 const { cpuSinceLastCall, killTree } = require("./process_tree");
 const { checks, cmocka, fuzzers, linters, one, plays, simulator } = require("./step_results");
 const { addResult, counts, emptyResult, printSummary } = require("./summary");
 
-const ROOT = path.resolve(__dirname, "..");
+const ROOT = path.resolve(__dirname, "../..");
 const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
 // With sanitizers, these unit tests take several times as long as all others.
@@ -264,7 +264,7 @@ async function main(target = "test") {
   const phases = choosePhases(target);
   const firstTargetOf = (step) => Object.keys(TARGETS).find((name) => TARGETS[name].flat().includes(step));
   const tools = firstTargetOf(phases.flat().at(-1));
-  if (tools !== "test" && spawnSync("sh", ["tests/setup.sh", tools], { cwd: ROOT, stdio: "inherit" }).status !== 0)
+  if (tools !== "test" && spawnSync("sh", ["rel/setup.sh", tools], { cwd: ROOT, stdio: "inherit" }).status !== 0)
     throw new Error("the tools of these steps are missing");
   // The steps of `make test-more` time and package the program, also when `make test ONLY=...` names them.
   if (tools === "more") Object.assign(process.env, { OPTIMIZE: "1", GCC_BUILD: "build/gcc" });

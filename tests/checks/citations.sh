@@ -4,12 +4,12 @@
 # Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits-reference.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
-# tests/pages.js checks links, and the pages for users. tests/fixed_limits.js checks the numbers of the fixed limits.
-# tests/log_causes.js checks that each error in the log has a reason or a hint.
+# pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
+# log_causes.js checks that each error in the log has a reason or a hint.
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
-# in tests/citations.untested with the reason why no test can state it.
-cd "$(dirname "$0")/.." || exit 1
-sh tests/needs_clone.sh "make citations" || exit 1
+# in tests/checks/citations.untested with the reason why no test can state it.
+cd "$(dirname "$0")/../.." || exit 1
+sh tests/checks/needs_clone.sh "make citations" || exit 1
 bad=0
 letter='(HC|[ABCDEFGHKLNOPRSTVW])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract
@@ -50,23 +50,23 @@ while IFS= read -r row; do
 $tests
 EOT
 done <"$promises"
-tested=$(git grep -hoIE '\b[EF][-_][0-9]{3,4}\b' -- tests erl_src ':!tests/citations.*' ':!tests/data' | tr _ - | sort -u)
-untested=$(grep -oE '^[EF]-[0-9]{3,4} .' tests/citations.untested | cut -d' ' -f1 | sort)
+tested=$(git grep -hoIE '\b[EF][-_][0-9]{3,4}\b' -- tests erl_src ':!tests/checks/citations.*' ':!tests/data' | tr _ - | sort -u)
+untested=$(grep -oE '^[EF]-[0-9]{3,4} .' tests/checks/citations.untested | cut -d' ' -f1 | sort)
 stated=$(grep -hoE '\*\*[EF]-[0-9]{3,4}\*\*' docs/internals/spec/*.md | tr -d '*' | sort -u)
 for n in $(missing "$stated" "$tested
 $untested"); do
-    echo "$n: no test cites it, and tests/citations.untested gives no reason"
+    echo "$n: no test cites it, and tests/checks/citations.untested gives no reason"
     bad=1
 done
 for n in $(printf '%s\n' "$tested" "$untested" | sort | uniq -d); do
-    echo "$n: stands in tests/citations.untested, more than once or although a test cites it"
+    echo "$n: stands in tests/checks/citations.untested, more than once or although a test cites it"
     bad=1
 done
 for n in $(missing "$untested" "$stated"); do
-    echo "$n stands in tests/citations.untested but not in docs/internals/spec"
+    echo "$n stands in tests/checks/citations.untested but not in docs/internals/spec"
     bad=1
 done
-node tests/pages.js || bad=1
-node tests/fixed_limits.js || bad=1
-node tests/log_causes.js || bad=1
+node tests/checks/pages.js || bad=1
+node tests/checks/fixed_limits.js || bad=1
+node tests/checks/log_causes.js || bad=1
 exit $bad

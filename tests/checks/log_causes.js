@@ -1,5 +1,5 @@
 // Checks that each error in the log has a field `reason` or `hint`, outside the files of tests/lint/skipped.txt.
-// Usage: node tests/log_causes.js
+// Usage: node tests/checks/log_causes.js
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
@@ -12,7 +12,7 @@ const HAS_CAUSE = /[" ](reason|hint)=/;
 // The stack of a crash continues the line before it, which has the hint.
 const CONTINUES_A_LINE = /^log_error\("crash", "stack",/;
 
-process.chdir(path.join(__dirname, ".."));
+process.chdir(path.join(__dirname, "../.."));
 const read = (file) => fs.readFileSync(file, "utf8");
 const skipped = new Set(read("tests/lint/skipped.txt").split("\n"));
 const listing = execFileSync("git", ["ls-files", "-co", "--exclude-standard", "c_src", "include", "programs"]);

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Shows that an argument type with a missing or empty column does not compile. The arguments are the compiler and its flags.
-cd "$(dirname "$0")/.." || exit 1
-. tests/expect.sh
+cd "$(dirname "$0")/../.." || exit 1
+. tests/support/expect.sh
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 table=functions/rules/arg_types.def

@@ -47,7 +47,7 @@ const fuzzers = (command) => (text, ok) => {
   return { passed: names.length - 1, failed: 1, skipped: [], failures: [failure] };
 };
 
-// tests/expect.sh prints "ok   NAME", "skip NAME: WHY", or "FAIL NAME: WHY" with what came instead below it.
+// tests/support/expect.sh prints "ok   NAME", "skip NAME: WHY", or "FAIL NAME: WHY" with what came instead below it.
 function checks(text) {
   const skipped = [...text.matchAll(/^skip (.*?): (.*)$/gm)].map(([, name, reason]) => ({ name, reason }));
   const failures = [...text.matchAll(/^FAIL (.*)\n((?: {5}.*\n)*)/gm)]

@@ -2,8 +2,8 @@
 // package as a dependency. MIX_TEST_ARGS has the arguments, one a line.
 "use strict";
 const { spawnSync } = require("node:child_process");
-const { Run } = require("./e2e/harness");
-const { compileShop } = require("./e2e/support/shop_project");
+const { Run } = require("../e2e/harness");
+const { compileShop } = require("../e2e/support/shop_project");
 
 async function main() {
   const given = (process.env.MIX_TEST_ARGS ?? "").split("\n").filter(Boolean);

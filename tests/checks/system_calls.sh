@@ -1,8 +1,8 @@
 #!/bin/sh
 # Checks that only c_src/system/ and include/system/ use what macOS lacks: a function of the C library, a constant, a
 # header, a file of /proc or /sys, or a conditional on the system. `make macos` is the full check, and needs zig.
-# Usage: tests/system_calls.sh BUILD (the directory with the program's objects; `make layers` gives it)
-cd "$(dirname "$0")/.." || exit 1
+# Usage: tests/checks/system_calls.sh BUILD (the directory with the program's objects; `make layers` gives it)
+cd "$(dirname "$0")/../.." || exit 1
 work=$(mktemp -d) || exit 1
 trap 'rm -rf "$work"' EXIT
 export LC_ALL=C

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Looks for what nobody needs: functions that only tests call, headers that nobody includes; and for lines that are
-# too long. Usage: tests/tidy.sh BUILD (the directory with the program's objects; `make tidy` gives it)
-cd "$(dirname "$0")/.." || exit 1
-sh tests/needs_clone.sh "make tidy" || exit 1
+# too long. Usage: tests/checks/tidy.sh BUILD (the directory with the program's objects; `make tidy` gives it)
+cd "$(dirname "$0")/../.." || exit 1
+sh tests/checks/needs_clone.sh "make tidy" || exit 1
 columns=128
 failed=0
 say() {

@@ -4,7 +4,7 @@
 const fs = require("node:fs");
 const path = require("node:path");
 
-const read = (file) => fs.readFileSync(path.join(__dirname, "..", file), "utf8");
+const read = (file) => fs.readFileSync(path.join(__dirname, "../..", file), "utf8");
 
 // The value of a constant that is written as a product of numbers, which may be shifted by 20.
 function constant(file, name) {
@@ -51,7 +51,7 @@ const section = read(FIXED).split("\n## Fixed limits\n")[1].split("\n## ")[0];
 const table = Object.fromEntries([...section.matchAll(/^\| (.*?) \| (.*) \|$/gm)].slice(2).map((row) => row.slice(1)));
 for (const what of new Set([...Object.keys(table), ...Object.keys(ROWS)])) {
   const stated = table[what]?.match(/\d+(,\d{3})*( [KM]iB)?/g).join("; ") ?? "no row";
-  const actual = ROWS[what]?.join("; ") ?? "no row in tests/fixed_limits.js";
+  const actual = ROWS[what]?.join("; ") ?? "no row in tests/checks/fixed_limits.js";
   if (stated === actual) continue;
   console.log(`${FIXED}: the fixed limit "${what}" has ${stated}, and the sources have ${actual}`);
   process.exitCode = 1;

@@ -1,9 +1,9 @@
 #!/bin/sh
 # Runs tests on a build with gcov's counters, and reports the lines of C that never ran. If both arguments are empty, it
 # runs all unit tests and the gate's end-to-end files. A test that fails sets the exit code, but the report is still made.
-# Usage: tests/coverage.sh "UNIT_TEST..." "END_TO_END_FILE..."
+# Usage: tests/runner/coverage.sh "UNIT_TEST..." "END_TO_END_FILE..."
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 units=$1 files=$2
 build=build/coverage
 report=$build/report

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs from Debian and npm what is missing, after printing it; quick when nothing is. It starts and enables no service.
-# Usage: tests/setup.sh run|test|check|more
+# Usage: rel/setup.sh run|test|check|more
 #   run   what building and the demo need
 #   test  the same, and what `make test` needs; without a browser or Observer, some of its cases skip
 #   check the same, those two, and the linters of `make check`
