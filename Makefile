@@ -1,4 +1,4 @@
-# Builds and installs beamgate. tests/tests.mk and rel/release.mk have the other targets; `make help` lists all.
+# Builds and installs beamgate. tests/tests.mk and rel/release.mk have the other targets; `make help-all` lists all.
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 #            OPTIMIZE=1 (also for the demo and the tests)  DEBUG_INFO=-g1 (compiles faster than -g)
@@ -84,12 +84,15 @@ PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC) c_src/system/%,$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))) \
        $(SYSTEM_SRC_$(SYSTEM))
 
-.PHONY: all requirements released install uninstall clean help
+.PHONY: all build-deps requirements released install uninstall clean help help-all
 all: $(BUILD)/beamgate ## build the gateway
 
 $(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
+
+build-deps: ## install from Debian what building needs, by sudo
+	$(Q)sh rel/setup.sh build
 
 CHECK_REQUIREMENTS = sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" "$(ESCRIPT)"
 requirements:
@@ -136,7 +139,7 @@ MANDIR ?= $(PREFIX)/share/man/man1
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 DOCDIR := $(DESTDIR)$(PREFIX)/share/doc/beamgate
 EXAMPLES := beamgate.yml kubernetes.yml kubernetes-app.yml fly.toml fly-separate.toml compose.yml alerts.yml grafana.json
-install: $(BUILD)/beamgate ## install program, manual, completion, unit and example (PREFIX=/usr/local DESTDIR=)
+install: $(BUILD)/beamgate ## install the program and its manual (PREFIX=/usr/local DESTDIR=)
 	$(if $(filter macos,$(SYSTEM)),$(error make install is for Linux. On macOS, copy $< to a folder of your PATH))
 	install -D -m 755 $(BUILD)/beamgate $(DESTDIR)$(BINDIR)/beamgate
 	install -D -m 644 rel/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate.1
@@ -165,23 +168,25 @@ include $(wildcard tests/tests.mk)
 clean: ## remove what was built
 	rm -rf build
 
-# `make help` lists the targets in these groups, and those that no group names at the end.
+# A target's description follows ## in its rule. `make help` fits a screen of 80 columns and 24 lines.
 define HELP_GROUPS
-Every day: all demo test unit e2e format clean help
-Before a commit: check lint-new layers tidy citations
-Single checks: cli valgrind sim torture fuzz fuzz-seeds fuzz-e2e soak coverage lint cppcheck
-Real peers and long runs: test-more phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl posix macos
-Measuring: bench bench-codec bench-scale observer-load observer-soak
-Installing and releasing: install uninstall portable deb package release record-release
+Building and installing: build-deps all install demo clean
+While you work: unit e2e format lint-new
+Before a commit: test check
+Longer runs: test-more phoenix bench
+Everything else: help-all
 endef
+HELP_FILES = $(filter-out %.d,$(MAKEFILE_LIST))
+HELP_RULE = /^[a-z0-9_-]+:.*\#\# /
 
 help: export HELP := $(HELP_GROUPS)
-help: ## this list
-	@awk -F':.*## ' 'function show(t) { if (t in text) printf "  %-16s %s\n", t, text[t]; delete text[t] } \
-		/^[a-z0-9_-]+:.*## / { text[$$1] = $$2 } \
+help: ## list the usual targets
+	@awk -F':.*## ' '$(HELP_RULE) { text[$$1] = $$2 } \
 		END { n = split(ENVIRON["HELP"], group, "\n"); \
 			for (g = 1; g <= n; g++) { split(group[g], part, ": "); print part[1]; m = split(part[2], name, " "); \
-				for (i = 1; i <= m; i++) show(name[i]); print "" } \
-			print "Others"; for (t in text) show(t) }' $(filter-out %.d,$(MAKEFILE_LIST))
+				for (i = 1; i <= m; i++) printf "  %-12s %s\n", name[i], text[name[i]] } }' $(HELP_FILES)
+
+help-all: ## list all targets
+	@awk -F':.*## ' '$(HELP_RULE) { printf "%-16s %s\n", $$1, $$2 }' $(HELP_FILES)
 
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

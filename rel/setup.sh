@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs from Debian and npm what is missing, after printing it; quick when nothing is. It starts and enables no service.
-# Usage: rel/setup.sh run|test|check|more
-#   run   what building and the demo need
+# Usage: rel/setup.sh build|run|test|check|more
+#   build what building needs
+#   run   the same, and what the demo needs
 #   test  the same, and what `make test` needs; without a browser or Observer, some of its cases skip
 #   check the same, those two, and the linters of `make check`
 #   more  the same, and the tools of `make test-more`; its servers are only unpacked, into build/servers
@@ -12,12 +13,13 @@ what=${1:-test}
 PATH=$PATH:/usr/sbin:/sbin:$PWD/build/servers/usr/sbin:$PWD/build/servers/usr/bin
 
 # Commands that may come from elsewhere than Debian (command:package), then packages.
-commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base elixirc:elixir node:nodejs"
+commands="gcc:gcc make:make pkg-config:pkg-config epmd:erlang-base"
 packages="libc6-dev libwebsockets-dev libuv1-dev libjansson-dev libssl-dev
     libyaml-dev zlib1g-dev libcurl4-openssl-dev libnghttp2-dev ca-certificates"
 erlang="erlang-base erlang-dev"
 servers=""
-if [ "$what" != run ]; then
+[ "$what" = build ] || commands="$commands elixirc:elixir node:nodejs"
+if [ "$what" != build ] && [ "$what" != run ]; then
     commands="$commands npm:npm openssl:openssl git:git ip:iproute2 curl:curl script:bsdutils ps:procps"
     packages="$packages libcmocka-dev libfaketime lld"
     erlang="$erlang erlang-ssl erlang-runtime-tools"
@@ -136,6 +138,8 @@ if [ -n "$servers" ]; then
     (cd "$work" && apt-get download -qq $needed 2>log) || { cat "$work/log" >&2 && exit 1; }
     for package in "$work"/*.deb; do dpkg-deb -x "$package" build/servers || exit 1; done
 fi
+
+[ "$what" != build ] || exit 0
 
 # The demo takes only phoenix.js and ws, unless the tests have already installed theirs.
 omit=""

@@ -18,21 +18,21 @@ TEST_CFLAGS := -I. -Itests/support
 
 RUN_ALL = GCC_BUILD=$(if $(UNOPTIMIZED),$(BUILD),build/gcc) node tests/runner/run_all.js
 
-test: ## install what is missing, then the unit tests and the quick end-to-end tests (ONLY="unit e2e" for some steps)
+test: ## the unit tests and the quick end-to-end tests (ONLY="unit e2e")
 	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL)
 
-check: ## the rest of the gate: linters, recorded releases, the other end-to-end tests, ASan and UBSan
+check: ## the rest of the gate: linters, other tests, sanitizers
 	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL) check
 
-test-more: ## the check of a release: slow and timed tests, valgrind, fuzzers, soak, other releases and machines, systemd
+test-more: ## the check of a release: slow tests, fuzzers, other machines
 	$(Q)sh rel/setup.sh test
 	$(Q)$(RUN_ALL) more
 
 test-build: all erl_src $(BUILD)/short_memory.so $(OTHER_OBJ)
 
-deps: ## install from Debian and npm what building and all tests need
+deps: ## install from Debian and npm what all tests need
 	$(Q)sh rel/setup.sh more
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
@@ -86,7 +86,7 @@ UNIT_CHOSEN := $(filter-out $(call units_named,$(EXCEPT)),$(if $(T),$(call units
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN))
 
-unit: unit-build ## unit tests (T=test_json for one, T=codec for a folder; EXCEPT likewise)
+unit: unit-build ## unit tests (T=test_json or T=codec; EXCEPT likewise)
 	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
 	$(Q)TEST_WRAP="$(TEST_WRAP)" sh tests/unit/run.sh $(BUILD)/unit $(UNIT_CHOSEN)
 
@@ -179,110 +179,30 @@ $(BUILD)/short_memory.so: tests/torture/short_memory.c
 
 # ---- End-to-end tests
 
-.PHONY: e2e phoenix phoenix-app phoenix-gen-api phoenix-record fuzz-e2e soak deploys page-ports workers interop \
-        observer observer-clicks
+.PHONY: e2e phoenix fuzz-e2e soak deploys page-ports workers interop observer observer-clicks
 
-e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases; TIMED=1)
+e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls or T=functions; CASE=text)
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
 
 .PHONY: ex-unit
 ex-unit: all ## the package's ExUnit tests; `mix test` runs this, and takes the usual arguments
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/runner/ex_unit.js
 
-# Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
+# Phoenix 1.8 needs Elixir 1.15, and PhoenixGenApi 1.18.
+# DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
 # ELIXIR_BIN: the folder of another Elixir and OTP for the real libraries; the gateway is built with the usual one.
 PHOENIX ?= 1.8
 PEER_PATH = $(if $(ELIXIR_BIN),export PATH="$(ELIXIR_BIN):$$PATH";)
 GET_DEPS = $(if $(DEPS_DIR),mix deps.compile,mix local.hex --force --if-missing && mix local.rebar --force --if-missing && mix deps.get)
-phoenix-app bench: export PHOENIX := $(PHOENIX)
-phoenix-app bench: export MIX_ENV := prod
-phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
-phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
-phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries phoenix-ecto phoenix-api phoenix-live phoenix-teams)
-phoenix-app: all erl_src
-	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop run_shutdown start_and_stop code_reloader outages sessions hosted_bridge lost_packets \
-		host_module phoenix_app hosted_sockets hosted_nodes moves moves_drainers moves_limits moves_notice moves_shutdown presence gaps presence_options manual mix_test exposed_project phoenix_guide phoenix_functions files spans
-
-# DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
-# for `make test` into tests/dashboard/recorded.json.
-DASHBOARD_MAIN ?= $(if $(DEPS_DIR),$(wildcard $(DEPS_DIR)/phoenix_live_dashboard_main))
-.PHONY: phoenix-dashboard
-phoenix-dashboard: export MIX_ENV := prod
-phoenix-dashboard: export MIX_BUILD_PATH := $(CURDIR)/build/dashboard/app
-phoenix-dashboard: export MIX_DEPS_PATH := $(CURDIR)/build/dashboard/deps
-phoenix-dashboard: all erl_src ## the part of `make phoenix` that drives the real LiveDashboard; pictures in build/dashboard
-	$(Q)$(PEER_PATH) cd tests/dashboard && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) DASHBOARD=release BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js dashboard_browser
-	$(Q)$(if $(DASHBOARD_MAIN),$(MAKE) --no-print-directory phoenix-dashboard-main,\
-		echo "skip LiveDashboard's main branch: name a checkout in DASHBOARD_MAIN")
-
-.PHONY: phoenix-dashboard-main
-phoenix-dashboard-main: export MIX_ENV := prod
-phoenix-dashboard-main: export MIX_BUILD_PATH := $(CURDIR)/build/dashboard-main/app
-phoenix-dashboard-main: export MIX_DEPS_PATH := $(CURDIR)/build/dashboard-main/deps
-phoenix-dashboard-main: export DASHBOARD_DIR := $(abspath $(DASHBOARD_MAIN))
-phoenix-dashboard-main: all erl_src
-	$(Q)$(PEER_PATH) cd tests/dashboard && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) DASHBOARD=main BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js dashboard_browser
+phoenix: export GET_DEPS := $(GET_DEPS)
+phoenix: all erl_src ## test with the real Phoenix and other libraries (T=app)
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate sh tests/runner/phoenix.sh $(T)
 
 .PHONY: docs
 docs: export MIX_ENV := docs
 docs: ## `mix docs` into doc/, which may have no warning or dead link (needs Elixir 1.15, and hex or DEPS_DIR)
 	$(Q)$(PEER_PATH) $(GET_DEPS) && mix docs --warnings-as-errors
 	$(Q)node tests/checks/doc_links.js doc
-
-# PhoenixGenApi needs Elixir 1.18 or later.
-phoenix-gen-api phoenix-record: export MIX_ENV := prod
-phoenix-gen-api phoenix-record: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-gen-api/app
-phoenix-gen-api phoenix-record: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-gen-api/deps
-phoenix-gen-api: export PHOENIX_GEN_API := compare
-phoenix-record: export PHOENIX_GEN_API := record
-phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the real PhoenixGenApi gateway
-phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
-phoenix-gen-api phoenix-record: all
-	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api gen_api_guide moving_guide import_guards import_routes call_life overload lost_packets
-
-.PHONY: phoenix-api
-phoenix-api: export GUIDE_DIR := $(CURDIR)/build/phoenix-api
-phoenix-api: export E2E_TIMEOUT := 3600
-phoenix-api: all ## the part of `make phoenix` that follows both guides to a typed API (needs phx.new, PostgreSQL and esbuild)
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_upkeep
-	$(Q)$(PEER_PATH) for auth in --live --no-live; do \
-		GUIDE_AUTH=$$auth BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_api || exit; done
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js growing_api
-
-.PHONY: phoenix-live
-phoenix-live: export GUIDE_DIR := $(CURDIR)/build/phoenix-live
-phoenix-live: export GUIDE_DATABASE := beamgate_guide_live
-phoenix-live: export E2E_TIMEOUT := 3600
-phoenix-live: all ## the part of `make phoenix` with 500 followers and docs/live.md (needs phx.new, PostgreSQL and npm)
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js live_phoenix
-
-.PHONY: phoenix-teams
-phoenix-teams: export GUIDE_DIR := $(CURDIR)/build/phoenix-teams
-phoenix-teams: export E2E_TIMEOUT := 3600
-phoenix-teams: all ## the part of `make phoenix` with two teams and an admin (needs phx.new and PostgreSQL)
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_teams
-
-.PHONY: phoenix-libraries
-phoenix-libraries: export MIX_ENV := prod
-phoenix-libraries: export MIX_BUILD_PATH := $(CURDIR)/build/libraries/app
-phoenix-libraries: export MIX_DEPS_PATH := $(CURDIR)/build/libraries/deps
-phoenix-libraries: all erl_src ## the part of `make phoenix` with the real ToonEx and ClusterHelper
-	$(Q)$(PEER_PATH) cd tests/libraries && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) LIBRARIES=$(MIX_BUILD_PATH)/lib BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js libraries
-
-# RECORD=1 writes Jason's text for `make check` into tests/data/exposed/bank_by_jason.json.
-.PHONY: phoenix-ecto
-phoenix-ecto: export MIX_ENV := prod
-phoenix-ecto: export MIX_BUILD_PATH := $(CURDIR)/build/ecto/app
-phoenix-ecto: export MIX_DEPS_PATH := $(CURDIR)/build/ecto/deps
-phoenix-ecto: all erl_src ## the part of `make phoenix` that compares `fields` with the real Ecto and Jason
-	$(Q)$(PEER_PATH) cd tests/ecto && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) ECTO_LIBRARIES=$(MIX_BUILD_PATH)/lib BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js fields_values
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
@@ -375,7 +295,7 @@ lint: ## clang-tidy over the sources that lint-new skips
 	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(filter $(file <tests/lint/skipped.txt),$(SRC)) -- $(BASE_CFLAGS)
 
 lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_CFLAGS)
-lint-new: ## the linter of each language on the files that tests/lint/skipped.txt does not name (FILES="a.c b.js")
+lint-new: ## lint all but tests/lint/skipped.txt (FILES="a.c b.js")
 	$(Q)bash tests/lint/lint.sh check $(FILES)
 
 format: ## format the files that lint-new checks
@@ -413,7 +333,13 @@ bench-codec: $(BUILD)/bench/micro ## time the codec steps of a request, beside j
 	$(Q)$<
 
 bench-build: $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out micro)
-bench: erl_src $(BUILD)/beamgate bench-build ## measure (QUICK=1: two minutes; SECONDS=3; REPEAT=1; ROUNDS=5; ONLY="echo idle")
+# SECONDS=3, REPEAT=1 and ROUNDS=5 set how long it measures.
+# The cases with Phoenix use the application that `make phoenix T=app` has compiled.
+bench: export PHOENIX := $(PHOENIX)
+bench: export MIX_ENV := prod
+bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
+bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
+bench: erl_src $(BUILD)/beamgate bench-build ## measure the gateway (QUICK=1: two minutes; ONLY="echo idle")
 	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
 		sh tests/bench/run.sh $(BUILD)
 
@@ -432,7 +358,7 @@ observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer
 
 demo-build: all erl_src
 
-demo: ## install what is missing, build, start a demo cluster and make some calls (ONCE=1: then end)
+demo: ## start a demo cluster and make some calls (ONCE=1: then end)
 	$(Q)sh rel/setup.sh run
 	$(Q)$(MAKE) -s demo-build
 	$(if $(UNOPTIMIZED),@echo 'program     $(BUILD)/beamgate is not optimised; run `make` before you measure it')

@@ -1,4 +1,4 @@
-# An application with the real Phoenix LiveDashboard, which `make phoenix-dashboard` drives in a browser.
+# An application with the real Phoenix LiveDashboard, which `make phoenix T=dashboard` drives in a browser.
 defmodule Watch.MixProject do
   use Mix.Project
 

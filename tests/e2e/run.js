@@ -1,6 +1,6 @@
 // Runs end-to-end test files, each in a process of its own: `node run.js [NAME...]`. NAME is a file (calls), a folder
 // (functions, or cluster/ where a file has the same name), a path or a tag (@slow). Without a name, all files run.
-// A file declares its tags in lines such as "// @slow needs nginx"; tests/README.md explains them.
+// A file declares its tags in lines such as "// @slow needs nginx"; docs/internals/testing.md explains them.
 //   E2E_JOBS     how many files run at a time (1); with more than one, only files are listed, not their cases
 //   E2E_TIMEOUT  the seconds that a file may take to give its next result, or a line "progress: ..." (300)
 //   E2E_RESULT   a file of JSON to which the result is added, in place of the summary

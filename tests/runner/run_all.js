@@ -39,6 +39,9 @@ const atLowPriority = (command) => ({
   run: `echo 10 2>/dev/null >/proc/self/autogroup; nice -n 10 ${command}`, env: HUGE_PAGES, minutes: 90,
 });
 const build = (name, what, run) => ({ name, what, run, env: HUGE_PAGES, isVital: true, minutes: 60 });
+const phoenix = (part, what) => ({
+  name: `phoenix-${part}`, what, run: `make phoenix T=${part}`, needs: realPeers, minutes: 60,
+});
 
 const BUILD = build("build-gcc", "build with gcc -Werror", "make CC=gcc WERROR=1 test-build");
 const BUILD_TESTS = build("build-tests", "build the unit tests", "make unit-build");
@@ -138,18 +141,15 @@ const MORE = [
       ...SANITIZED, SEED: FRESH_SEED, SOAK_SECONDS: process.env.SOAK_SECONDS || "600", TIMED: "1", E2E_TIMEOUT: "1500",
     }),
   },
-  {
-    name: "phoenix", what: "the real Phoenix, LiveView and Bandit", minutes: 60,
-    run: "make phoenix-app", needs: realPeers, env: { E2E_JOBS: "2" },
-  },
+  { ...phoenix("app", "the real Phoenix, LiveView and Bandit"), env: { E2E_JOBS: "2" } },
   { name: "docs", what: "the documentation for Hex, by ExDoc", run: "make docs", needs: realPeers },
-  { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
-  { name: "phoenix-libraries", what: "ToonEx and ClusterHelper", run: "make phoenix-libraries", needs: realPeers },
-  { name: "phoenix-ecto", what: "the real Ecto and Jason", run: "make phoenix-ecto", needs: realPeers },
-  { name: "phoenix-api", what: "the guide to a typed API", run: "make phoenix-api", needs: realPeers, minutes: 60 },
-  { name: "phoenix-live", what: "live results, with Vite", run: "make phoenix-live", needs: realPeers, minutes: 60 },
-  { name: "phoenix-teams", what: "two teams and an admin", run: "make phoenix-teams", needs: realPeers, minutes: 60 },
-  { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
+  phoenix("gen-api", "the real PhoenixGenApi"),
+  phoenix("libraries", "ToonEx and ClusterHelper"),
+  phoenix("ecto", "the real Ecto and Jason"),
+  phoenix("api", "the guide to a typed API"),
+  phoenix("live", "live results, with Vite"),
+  phoenix("teams", "two teams and an admin"),
+  phoenix("dashboard", "the real LiveDashboard"),
   {
     name: "clients", what: "clients from OpenAPI generators, and the official MCP SDKs",
     ...e2e("@clients", 1, { E2E_TIMEOUT: "3600" }),

@@ -101,7 +101,7 @@ it("writes decimals without an exponent up to 100 digits, for exposed functions 
   assert.deepEqual(await written("by_hand"), amounts);
 });
 
-const skip = !LIBRARIES && "needs the real Ecto and Jason: make phoenix-ecto";
+const skip = !LIBRARIES && "needs the real Ecto and Jason: make phoenix T=ecto";
 it("agrees with the records' encoder, and with the recording", { skip }, async () => {
   assertRecords((await call("by_encoder", DRAW)).json, byJason);
   const { json: text } = await call("by_jason", RECORDED);

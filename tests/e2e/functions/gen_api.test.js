@@ -1,6 +1,6 @@
 // Runs tests/gen_api/table.js. By default beamgate's frames are compared with the recorded frames of the
 // library's gateway, and the service uses stand-ins. With PHOENIX_GEN_API=compare (`make phoenix`) one service node
-// with the real library serves both gateways. PHOENIX_GEN_API=record (`make phoenix-record`) records the library first.
+// with the real library serves both gateways. PHOENIX_GEN_API=record (`RECORD=1`) records the library first.
 // @unwatched the recordings have the whole request_info, without a traceparent
 "use strict";
 const assert = require("node:assert/strict");
@@ -96,7 +96,8 @@ before(async () => {
   if (MODE) await startLibrary();
   if (MODE === "record") await record();
   expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
-  assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
+  assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name),
+    "run make phoenix T=gen-api RECORD=1");
   beamgate = await run.gateway(SETTINGS.replace("node: {", "$&call_way: erpc, "));
   httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // with rate limit counters of its own
   batching = await run.gateway(SETTINGS, { name: "batching" });

@@ -1,4 +1,4 @@
-// Follows docs/phoenix-gen-api.md, and makes the first mistakes of a new user. `make phoenix-gen-api` gives the
+// Follows docs/phoenix-gen-api.md, and makes the first mistakes of a new user. `make phoenix T=gen-api` gives the
 // service the real library.
 "use strict";
 const assert = require("node:assert/strict");

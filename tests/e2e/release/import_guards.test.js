@@ -1,5 +1,5 @@
 // `beamgate --import` opens nothing that the old gateway may have guarded (N-075). With PHOENIX_GEN_API set, as by
-// `make phoenix-gen-api`, that gateway has the real library, and else the stand-in.
+// `make phoenix T=gen-api`, that gateway has the real library, and else the stand-in.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");

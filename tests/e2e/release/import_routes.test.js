@@ -1,5 +1,5 @@
 // `beamgate --import` names what else the old port serves, and opens none of it (N-075). With PHOENIX_GEN_API set, as
-// by `make phoenix-gen-api`, the old gateway has the real Phoenix, and the printed line is tried.
+// by `make phoenix T=gen-api`, the old gateway has the real Phoenix, and the printed line is tried.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

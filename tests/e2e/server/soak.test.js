@@ -1,6 +1,6 @@
 // Everything at once: gateways whose options are drawn from SEED, service nodes, clients that call every kind of
 // function, and around them all that an operator and a cluster do. A round lasts until each kind of event has happened.
-// SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. tests/README.md says how to add to it.
+// SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. docs/internals/testing.md says how to add to it.
 // @check
 // @posix
 // @unwatched it draws its own watchers
