@@ -151,7 +151,6 @@ install: $(BUILD)/beamgate ## install the program and its manual (PREFIX=/usr/lo
 	install -D -m 644 -t $(DOCDIR) README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md $(addprefix rel/,$(EXAMPLES))
 	for d in $$(find docs -type d); do find $$d -maxdepth 1 -type f -exec install -D -m 644 -t $(DOCDIR)/$$d {} +; done
 	sed -i 's|](\.\./rel/|](../|g' $(DOCDIR)/docs/*.md
-	sed -i 's|](\.\./\.\./rel/|](../../|g' $(DOCDIR)/docs/advanced/*.md
 	sed -i 's|\[\([^]]*\)](tests/[^)]*)|\1|g' $(DOCDIR)/CONTRIBUTING.md
 
 uninstall: ## remove what install has put there

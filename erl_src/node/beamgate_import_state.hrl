@@ -45,7 +45,7 @@ rpc_advice(F) when F =:= add; F =:= batch_add ->
     ["Keep a ConfigDb.add at the application's start as it is, if the file pulls that service from the old gateway."];
 rpc_advice(create_group) ->
     ["Relay groups are not copied, and beamgate forgets them when it stops. Create them by rpc after each of its "
-     "starts, with nil for the pid, or give the channel's `relay` a `create`; see docs/relay.md."];
+     "starts, with nil for the pid, or give the channel's `relay` a `create`; see docs/messages.md."];
 rpc_advice(handle_relay) ->
     ["Clients can send relay messages without handle_relay: add relay_msg to relay_groups.client_functions, and put "
      "the service that they name into relay_groups.service. Your channel's own checks of a message then do not run."];

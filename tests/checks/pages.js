@@ -14,7 +14,7 @@ const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
 // The only places where users are pointed into docs/internals, apart from the contents. Each target is background:
-// evidence, methods, or a complete list. Whatever a user has to do belongs in the manual or in docs/advanced.
+// evidence, methods, or a complete list. Whatever a user has to do belongs in the manual.
 const BACKGROUND = {
   "docs/performance.md": ["benchmarks.md"],
   "docs/security.md": ["promises.md", "spec/node-code.md"],
@@ -34,7 +34,7 @@ const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("
 const read = (file) => fs.readFileSync(file, "utf8");
 const prose = (file) => read(file).replace(EXAMPLE, "");
 const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
-const userPages = pages.filter((f) => /^(README|docs\/(advanced\/)?[^/]*)\.md$/.test(f));
+const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
 
 function problem(file, text) {
   console.log(`${file}: ${text}`);

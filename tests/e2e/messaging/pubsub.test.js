@@ -120,9 +120,9 @@ describe("a broadcast", () => {
     }
   });
 
-  it("of a function reaches its caller's topic and user, as docs/broadcasts.md shows it (B-301, B-304)", async () => {
+  it("of a function reaches its caller's topic and user, as docs/messages.md shows it (B-301, B-304)", async () => {
     // This node lacks the package; manual_exposed runs the example with @expose.
-    const modules = fs.readFileSync(path.join(ROOT, "docs/broadcasts.md"), "utf8").replace(/^ {2}(use|@spec|@expose) .*/gm, "")
+    const modules = fs.readFileSync(path.join(ROOT, "docs/messages.md"), "utf8").replace(/^ {2}(use|@spec|@expose) .*/gm, "")
       .match(/^defmodule MyApp\.(Clients|Chat) [^]*?^end$/gm);
     await svc.run(`${modules.join("\n").replace(/beamgate@[\d.]+/, one.node)}
       config = TestService.Supporter.fun("chat", :say, [{"room", :string}, {"text", :string}], request_info: true, mfa: {MyApp.Chat, :say, []})
@@ -249,7 +249,7 @@ it("a topic that keeps only its last message gives it to whoever lacks it (B-209
 describe("a phoenix.js client that lost its connection", () => {
   let socket, position, got, joins;
   const say = (n, topic = "feed:1") => svc.run(`TestPubSub.broadcast("${topic}", "n", %{n: ${n}}); ${UNTIL_READ}`);
-  // As docs/broadcasts.md shows it.
+  // As docs/messages.md shows it.
   const listen = async (gateway, topic = "feed:1") => {
     ({ socket } = spySocket(gateway));
     [position, got, joins] = ["", [], []];

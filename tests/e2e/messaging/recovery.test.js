@@ -44,7 +44,7 @@ after(() => {
   return run?.stop();
 });
 
-// As docs/broadcasts.md shows it.
+// As docs/messages.md shows it.
 async function enter(gateway, user_id) {
   const { socket } = spySocket(gateway, { params: { user_id } });
   const client = { socket, position: "", joins: [], heard: {} };

@@ -36,7 +36,7 @@ async function startSite(t, authorities, { first, trustsFiles = true, ...options
   const rest = REST.replace("@COOKIE_FILE@", run.cookieFile).replace("@SOCKET@", `${dir}/ctl.sock`);
   const filled = (text) =>
     rest + text.replace("/etc/beamgate/fullchain.pem", certbot.crt).replace("/etc/beamgate/privkey.pem", certbot.key);
-  const text = filled(first ?? manual.block("https.md", "yaml", "https_redirect"));
+  const text = filled(first ?? manual.block("https.md", "yaml", "443\n  acme_webroot"));
   const site = await run.gateway(text, { env, wait: false, ...options });
   t.after(() => site.exit ?? site.stop());
   await site.waitLine(/msg="ready".* worker=1/);

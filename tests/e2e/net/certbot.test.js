@@ -73,7 +73,7 @@ describe("the manual's recipe for certbot", { skip }, () => {
 
       configure("port: 80, acme_webroot");
       await sh(block("https.md", "sh", "certbot"));
-      configure("https_redirect");
+      configure("443\n  acme_webroot");
       await sh("systemctl restart beamgate");
       const first = await servedSerial();
       assert.equal((await httpGet(80, "/login")).headers.location, "https://example.com/login");

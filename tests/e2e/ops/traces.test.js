@@ -105,9 +105,9 @@ describe("a request that belongs to a trace", () => {
       assert.equal((await eventually(() => ofParent(parent), system)).attributes["rpc.system.name"], system);
   });
 
-  it("is in the log of the called node, as docs/traces.md has it", async () => {
+  it("is in the log of the called node, as docs/monitoring.md has it", async () => {
     const svc = run.children.find((c) => c.name === "svc");
-    await svc.run(linesOf("docs/traces.md", ":logger.add_primary_filter"));
+    await svc.run(linesOf("docs/monitoring.md", ":logger.add_primary_filter"));
     await svc.run(`defmodule Caught do def log(e, _), do: :persistent_term.put(:caught, e.meta[:trace_id]) end
       :logger.add_handler(:caught, Caught, %{})`);
     await ask("trace_label", {}, "00000000000000e1");

@@ -371,20 +371,23 @@ describe("clients of make demo", () => {
 
   it("the relay example gets its own message", async () => {
     const printed = [];
-    evaluate(block("relay.md", "js"), { socket, console: { log: (...words) => printed.push(words.join(" ")) } });
+    const log = (...words) => printed.push(words.join(" "));
+    evaluate(block("messages.md", "js", "relay_msg"), { socket, console: { log } });
     await eventually(() => printed.length, "a message");
     assert.deepEqual(printed, ["42: Hello"]);
   });
 
   it("the presence example lists its user", async () => {
     const users = await new Promise((resolve) => {
-      evaluate(block("presence.md", "js"), { socket, Presence, showUsers: (list) => list.length && resolve(list) });
+      const code = block("messages.md", "js", "Presence");
+      evaluate(code, { socket, Presence, showUsers: (list) => list.length && resolve(list) });
     });
     assert.deepEqual(users, [{ userId: "42", devices: 1 }]);
   });
 
   it("the recovery example loads everything at its first join", { timeout: atLast(0) }, async () => {
-    await new Promise((loadEverything) => evaluate(block("broadcasts.md", "js"), { socket, loadEverything }));
+    const code = block("messages.md", "js", "recover");
+    await new Promise((loadEverything) => evaluate(code, { socket, loadEverything }));
   });
 });
 
@@ -449,11 +452,11 @@ describe("the topic pages", () => {
 
   it("manage a relay group by rpc", async () => {
     const node = await run.beam("app");
-    const gateway = await run.gateway(complete(block("relay.md", "yaml")).replace("4000", "@PORT@"), {
+    const gateway = await run.gateway(complete(block("messages.md", "yaml", "relay")).replace("4000", "@PORT@"), {
       args: ["--cookie-file", run.cookieFile],
     });
     const statuses = "Map.new(info.members, fn {user, member} -> {user, member.status} end)";
-    const members = await node.run(block("relay.md", "elixir") + statuses);
+    const members = await node.run(block("messages.md", "elixir", "create_group") + statuses);
     assert.equal(members, '%{"ann" => :active, "bob" => :active}');
     await gateway.stop();
   });

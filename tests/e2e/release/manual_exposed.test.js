@@ -51,7 +51,7 @@ before(async () => {
     defstruct [:id, title: "a", draft: "secret"]
     def page(last_id), do: for(id <- Enum.slice(1..1200, last_id, 500), do: %Post{id: id})
   end`);
-  write(dir, "lib/chat.ex", fill(block("broadcasts.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
+  write(dir, "lib/chat.ex", fill(block("messages.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
   write(dir, "lib/policy.ex", `defmodule MyApp.Policy do\n${block("expose.md", "elixir", "may_delete?")}end\n`);
   write(dir, "lib/auth.ex", `defmodule MyApp.Auth do\n${block("authentication.md", "elixir", "banned?")}end
   defmodule MyApp.Accounts do
@@ -144,7 +144,7 @@ it("mcp.md: a tool needs its scope", async () => {
   assert.match(JSON.stringify(await ask("shop:read", "tools/call", cancel)), /Permission denied/);
 });
 
-it("broadcasts.md: a function broadcasts in its caller's name", async () => {
+it("messages.md: a function broadcasts in its caller's name", async () => {
   const conn = await (await Conn.open(gateway)).join("news:1");
   assert.equal((await call("chat/say", { room: "1", text: "hi" })).json, "said");
   assert.deepEqual((await conn.recvJson()).slice(2), ["news:1", "said", { from: "ada", text: "hi" }]);

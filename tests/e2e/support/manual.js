@@ -9,10 +9,7 @@ const { BINARY, Child, ROOT, atLast, within } = require("../harness");
 const read = (page) => fs.readFileSync(path.join(ROOT, "docs", page), "utf8");
 
 // Returns the names of the manual's pages, as read() takes them.
-const userPages = () =>
-  ["", "advanced"]
-    .flatMap((folder) => fs.readdirSync(path.join(ROOT, "docs", folder)).map((name) => path.join(folder, name)))
-    .filter((name) => name.endsWith(".md"));
+const userPages = () => fs.readdirSync(path.join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
 
 // Returns the fenced blocks of a page that are in this language.
 const blocks = (page, language) =>

@@ -123,7 +123,7 @@ defmodule Beamgate.Gen.MixSteps do
         "The gateway needs plain Erlang distribution, which this release turns off or encrypts"
 
       own_port?() ->
-        "The gateway takes its port from PORT, and the endpoint has another port, so first read docs/run.md"
+        "The gateway takes its port from PORT, and the endpoint has another port, so first read docs/applications.md"
 
       true ->
         nil
