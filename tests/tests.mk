@@ -268,7 +268,7 @@ debian13: ## build, package and test the last commit in a Debian 13 tree (root; 
 
 # ---- Linters
 
-.PHONY: layers arg-types citations tidy cppcheck lint lint-new format
+.PHONY: layers arg-types ctl-columns citations tidy cppcheck lint lint-new format
 
 layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or lower layers, that pure code needs no event loop, and that only c_src/system needs Linux
 	$(Q)sh tests/checks/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
@@ -276,6 +276,9 @@ layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or
 
 arg-types: ## check that an incomplete argument type does not compile
 	$(Q)sh tests/checks/arg_types.sh $(CC) $(ALL_CFLAGS)
+
+ctl-columns: ## check that a column of a ctl table does not compile without a rule for workers
+	$(Q)sh tests/checks/ctl_columns.sh $(CC) $(ALL_CFLAGS)
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/checks/citations.sh

@@ -79,6 +79,7 @@ const CHECK = [
     { name: "fuzz-seeds", what: "the fuzzers' seeds", run: "make fuzz-seeds", read: fuzzers("make fuzz-seeds") },
     { name: "layers", what: "layers of the sources", run: "make layers" },
     { name: "arg-types", what: "an incomplete argument type does not compile", run: "make arg-types", read: checks },
+    { name: "ctl-columns", what: "a column without a rule does not compile", run: "make ctl-columns", read: checks },
     { name: "tidy", what: "nothing that nobody needs", run: "make tidy" },
     { name: "citations", what: "cited numbers and metrics are documented", run: "make citations" },
   ],

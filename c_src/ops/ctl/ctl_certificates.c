@@ -5,13 +5,13 @@
 #include "ops/facts/fact_json.h"
 
 static const struct fact_column columns[] = {
-    {"host", FACT_TEXT, "HOST"},
-    {"expires", FACT_TEXT, "EXPIRES"},
-    {"trusted", FACT_FLAG, "TRUSTED"},
-    {"failures", FACT_NUMBER, "FAILURES"},
-    {"next_attempt", FACT_TEXT, "NEXT ATTEMPT"},
-    {"file", FACT_TEXT, ""},
-    {"reason", FACT_TEXT, ""},
+    FACT_COLUMN("host", TEXT, "HOST", EACH),
+    FACT_COLUMN("expires", TEXT, "EXPIRES", EACH),
+    FACT_COLUMN("trusted", FLAG, "TRUSTED", EACH),
+    FACT_COLUMN("failures", NUMBER, "FAILURES", EACH),
+    FACT_COLUMN("next_attempt", TEXT, "NEXT ATTEMPT", EACH),
+    FACT_COLUMN("file", TEXT, "", EACH),
+    FACT_COLUMN("reason", TEXT, "", EACH),
 };
 
 const struct fact_table ctl_certificates_table = {

@@ -445,13 +445,13 @@ static bool is_healthy(const json_t *value)
 
 /* ctl_print_table() appends the column WORKER. */
 static const struct fact_column workers_columns[] = {
-    {"node", FACT_TEXT, "NODE"},
-    {"state", FACT_TEXT, "STATE"},
-    {"pid", FACT_NUMBER, "PID"},
-    {"version", FACT_TEXT, "VERSION"},
-    {"connections", FACT_NUMBER, "CONNECTIONS"},
-    {"uptime_ms", FACT_DURATION_MS, "UPTIME"},
-    {"restarts", FACT_NUMBER, "RESTARTS"},
+    FACT_COLUMN("node", TEXT, "NODE", EACH),
+    FACT_COLUMN("state", TEXT, "STATE", EACH),
+    FACT_COLUMN("pid", NUMBER, "PID", EACH),
+    FACT_COLUMN("version", TEXT, "VERSION", EACH),
+    FACT_COLUMN("connections", NUMBER, "CONNECTIONS", EACH),
+    FACT_COLUMN("uptime_ms", DURATION_MS, "UPTIME", EACH),
+    FACT_COLUMN("restarts", NUMBER, "RESTARTS", EACH),
 };
 static const struct fact_table workers_table = {.columns = workers_columns, .columns_count = ARRAY_SIZE(workers_columns)};
 

@@ -17,13 +17,40 @@ static bool says(const json_t *object, const char *key, const char *word)
     return slice_is(slice_optional(json_string_value(json_object_get(object, key))), word);
 }
 
-static void add_sums(const char *sums, json_t *into, const json_t *from)
+static bool combines_numbers(enum fact_merge rule)
 {
-    for (struct slice rest = slice_optional(sums); rest.len;) {
-        char key[32];
-        slice_cstr(slice_split(&rest, ' '), key, sizeof(key));
-        if (json_is_integer(json_object_get(from, key)))
-            json_object_set_new(into, key, json_integer(number_of(into, key) + number_of(from, key)));
+    return rule == FACT_MERGE_SUM || rule == FACT_MERGE_LARGEST || rule == FACT_MERGE_SMALLEST ||
+           rule == FACT_MERGE_MEAN;
+}
+
+/* Applies a rule that combines numbers. The weights are those of a and b in a mean. */
+static json_int_t combine(enum fact_merge rule, json_int_t a, json_int_t b, const json_int_t weights[2])
+{
+    if (rule == FACT_MERGE_SUM)
+        return a + b;
+    if (rule == FACT_MERGE_LARGEST)
+        return a > b ? a : b;
+    if (rule == FACT_MERGE_SMALLEST)
+        return a < b ? a : b;
+    json_int_t total = weights[0] + weights[1];
+    return total > 0 ? (a * weights[0] + b * weights[1]) / total : 0;
+}
+
+/* Merges the numbers of from, which may be NULL, into those of into. A worker that has null there does not count. */
+static void merge_columns(const struct fact_column *columns, uint32_t count, json_t *into, const json_t *from)
+{
+    const struct fact_column *end = columns + count, *weight = columns;
+    while (weight < end && weight->merge != FACT_MERGE_SUM)
+        weight++;
+    const json_int_t weights[2] = {weight < end ? number_of(into, weight->name) : 1,
+                                   weight < end ? number_of(from, weight->name) : 1};
+    for (const struct fact_column *c = columns; c < end; c++) {
+        if (!combines_numbers(c->merge) || !json_is_integer(json_object_get(from, c->name)))
+            continue;
+        json_int_t n = number_of(from, c->name);
+        if (json_is_integer(json_object_get(into, c->name)))
+            n = combine(c->merge, number_of(into, c->name), n, weights);
+        json_object_set_new(into, c->name, json_integer(n));
     }
 }
 
@@ -36,29 +63,15 @@ static int badness(const json_t *v)
     return has_state || says(v, "status", "degraded");
 }
 
-static void merge_times(json_t *into, const json_t *from)
-{
-    json_int_t a = number_of(into, "requests"), b = number_of(from, "requests");
-    json_int_t us = a * number_of(into, "mean_us") + b * number_of(from, "mean_us");
-    json_object_set_new(into, "mean_us", json_integer(a + b > 0 ? us / (a + b) : 0));
-    if (number_of(from, "p99_us") > number_of(into, "p99_us"))
-        json_object_set(into, "p99_us", json_object_get(from, "p99_us"));
-}
-
 /* Operators stop an old node once the new one is `ready`, so a node has that state only if all workers say so (N-7607).
  * Until ctl_merge_settle(), its row counts them under this key. */
 #define READY_WORKERS "ready_workers"
-
-static bool is_of_applications(const struct ctl_command *command)
-{
-    return strcmp(command->name, "applications") == 0;
-}
 
 void ctl_merge_settle(const struct ctl_command *command, json_t *rows, uint32_t workers)
 {
     const char *key;
     json_t *row;
-    if (!is_of_applications(command))
+    if (!command->workers.ready_needs_all)
         return;
     json_object_foreach(rows, key, row)
     {
@@ -73,33 +86,37 @@ void ctl_merge_settle(const struct ctl_command *command, json_t *rows, uint32_t 
 /* For a breaker, `closed` is the sound state. For an application's node it is not. */
 static bool is_worse(const struct ctl_command *command, const json_t *row, const json_t *than)
 {
-    if (is_of_applications(command) && says(than, "state", "ready"))
+    if (command->workers.ready_needs_all && says(than, "state", "ready"))
         return !says(row, "state", "ready");
     return badness(row) > badness(than);
+}
+
+/* Returns the cells that identify the row, as a text that the caller frees, or NULL without memory. */
+static char *key_of(const struct fact_table *t, const json_t *row)
+{
+    json_t *cells = json_array();
+    for (uint32_t i = 0; i < t->columns_count; i++)
+        if (t->columns[i].merge == FACT_MERGE_KEY)
+            json_array_append(cells, json_object_get(row, t->columns[i].name));
+    char *key = json_dumps(cells, JSON_COMPACT);
+    json_decref(cells);
+    return key;
 }
 
 void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row)
 {
     const struct fact_table *t = fact_table_find(slice_str(command->name));
-    json_t *cells = json_array();
-    for (uint32_t i = 0; i < t->keys; i++)
-        json_array_append(cells, json_object_get(row, t->columns[i].name));
-    char *key = json_dumps(cells, JSON_COMPACT);
+    char *key = key_of(t, row);
     json_t *known = key ? json_object_get(rows, key) : NULL;
-    if (known && strcmp(command->name, "top") == 0)
-        merge_times(known, row);
-    if (number_of(row, "last_ms_ago") < number_of(known, "last_ms_ago"))
-        json_object_set(known, "last_ms_ago", json_object_get(row, "last_ms_ago"));
-    if (is_of_applications(command) && says(row, "state", "ready"))
+    if (command->workers.ready_needs_all && says(row, "state", "ready"))
         json_object_set_new(known ? known : row, READY_WORKERS, json_integer(number_of(known, READY_WORKERS) + 1));
     if (known && !is_worse(command, row, known)) {
-        add_sums(command->workers.sums, known, row);
+        merge_columns(t->columns, t->columns_count, known, row);
     } else if (key) {
-        add_sums(command->workers.sums, row, known);
+        merge_columns(t->columns, t->columns_count, row, known);
         json_object_set(rows, key, row);
     }
     free(key);
-    json_decref(cells);
 }
 
 /* Returns the column by which `top --by` sorts, or NULL. ctl_top.c has the same orders for one worker's rows. */
@@ -117,7 +134,7 @@ static const char *ranking_column(struct slice by)
 json_t *ctl_merge_list(const struct ctl_command *command, json_t *rows, struct slice by)
 {
     const char *order = ranking_column(by), *key;
-    bool is_ranking = strcmp(command->name, "top") == 0;
+    bool is_ranking = command->view == VIEW_RANKING;
     if (is_ranking && !order)
         return NULL;
     json_t *list = json_array(), *row;
@@ -155,7 +172,8 @@ void ctl_merge_value(const struct ctl_command *command, json_t **all, json_t *va
     }
     json_t *into = command->workers.object ? json_object_get(*all, command->workers.object) : *all;
     json_t *from = command->workers.object ? json_object_get(value, command->workers.object) : value;
-    add_sums(command->workers.sums, into, from);
+    if (command->workers.fields)
+        merge_columns(command->workers.fields, command->workers.fields_count, into, from);
     if (command->workers.object)
         ctl_merge_metrics(json_object_get(into, "metrics"), json_object_get(from, "metrics"), false);
 }

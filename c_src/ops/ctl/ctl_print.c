@@ -165,7 +165,7 @@ static void put_cell(const json_t *v, enum fact_kind kind, struct buf *out)
 /* ---- tables -------------------------------------------------------------------------------------------- */
 
 /* The parent of workers adds it to rows that it does not merge. */
-static const struct fact_column worker_column = {"worker", FACT_NUMBER, "WORKER"};
+static const struct fact_column worker_column = FACT_COLUMN("worker", NUMBER, "WORKER", EACH);
 
 struct table {
     const struct fact_column *column[FACT_COLUMNS_MAX + 1]; /* those with a title, and the worker */

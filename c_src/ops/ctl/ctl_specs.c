@@ -12,9 +12,10 @@
 #include "ops/facts/facts.h"
 
 static const struct fact_column columns[] = {
-    {"service", FACT_TEXT, "SERVICE"}, {"request_type", FACT_TEXT, "FUNCTION"}, {"version", FACT_TEXT, "VERSION"},
-    {"part", FACT_TEXT, "PART"},       {"source", FACT_TEXT, "FROM"},           {"type", FACT_TEXT, "TYPE"},
-    {"reason", FACT_TEXT, "WHY"},
+    FACT_COLUMN("service", TEXT, "SERVICE", SAME), FACT_COLUMN("request_type", TEXT, "FUNCTION", SAME),
+    FACT_COLUMN("version", TEXT, "VERSION", SAME), FACT_COLUMN("part", TEXT, "PART", SAME),
+    FACT_COLUMN("source", TEXT, "FROM", SAME),     FACT_COLUMN("type", TEXT, "TYPE", SAME),
+    FACT_COLUMN("reason", TEXT, "WHY", SAME),
 };
 
 const struct fact_table ctl_specs_table = {

@@ -9,6 +9,7 @@
 #include "base/buf.h"
 
 struct ctl_job;
+struct fact_column;
 struct fact_table;
 
 enum { CTL_ARGS_MAX = 8, CTL_OPTIONS_MAX = 8 };
@@ -56,8 +57,10 @@ enum ctl_whom {
 struct ctl_way {
     ctl_step_fn *parent; /* the parent's own answer; NULL: it asks workers */
     enum ctl_whom whom;
-    bool by_key;        /* rows with the same key become one; else they are passed on as they come */
-    const char *sums;   /* the fields that are added up, with blanks between them, or NULL */
+    bool by_key;          /* rows are merged by the rules of their columns; else they are passed on as they come */
+    bool ready_needs_all; /* a merged row has the state `ready` only if every worker says so */
+    const struct fact_column *fields; /* the fields of a value that are merged, with their rules, or NULL */
+    uint32_t fields_count;
     const char *object; /* the member of the value that has these fields; NULL: the value itself */
 };
 

@@ -47,10 +47,17 @@ static uint64_t age_ms(const struct facts *f, uint64_t at_us)
 /* ---- functions ----------------------------------------------------------------------------------------- */
 
 static const struct fact_column flow_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"},   {"request_type", FACT_TEXT, "TYPE"}, {"version", FACT_TEXT, "VERSION"},
-    {"config", FACT_TERM, NULL},         {"response", FACT_ATOM, "RESPONSE"}, {"state", FACT_ATOM, "STATE"},
-    {"nodes", FACT_TEXTS, "NODES"},      {"module", FACT_ATOM, NULL},         {"function", FACT_ATOM, NULL},
-    {"timeout_ms", FACT_DURATION_MS, NULL}, {"permission", FACT_TEXT, "PERMISSION"},
+    FACT_COLUMN("service", TEXT, "SERVICE", SAME),
+    FACT_COLUMN("request_type", TEXT, "TYPE", SAME),
+    FACT_COLUMN("version", TEXT, "VERSION", SAME),
+    FACT_COLUMN("config", TERM, NULL, SAME),
+    FACT_COLUMN("response", ATOM, "RESPONSE", SAME),
+    FACT_COLUMN("state", ATOM, "STATE", SAME),
+    FACT_COLUMN("nodes", TEXTS, "NODES", SAME),
+    FACT_COLUMN("module", ATOM, NULL, SAME),
+    FACT_COLUMN("function", ATOM, NULL, SAME),
+    FACT_COLUMN("timeout_ms", DURATION_MS, NULL, SAME),
+    FACT_COLUMN("permission", TEXT, "PERMISSION", SAME),
 };
 
 static bool step_flows(struct fact_walk *w)
@@ -88,10 +95,16 @@ static uint64_t flows_bytes(const struct facts *f)
 /* ---- refused ones --------------------------------------------------------------------------------------- */
 
 static const struct fact_column failed_columns[] = {
-    {"id", FACT_NUMBER, NULL},         {"service", FACT_TEXT, "SERVICE"}, {"request_type", FACT_TEXT, "TYPE"},
-    {"version", FACT_TEXT, "VERSION"}, {"reasons", FACT_TEXTS, ""},       {"config", FACT_TERM, NULL},
-    {"source", FACT_ATOM, "SOURCE"},   {"node", FACT_ATOM, NULL},         {"times", FACT_NUMBER, "TIMES"},
-    {"failed_ms_ago", FACT_DURATION_MS, "LAST"},
+    FACT_COLUMN("id", NUMBER, NULL, SAME),
+    FACT_COLUMN("service", TEXT, "SERVICE", SAME),
+    FACT_COLUMN("request_type", TEXT, "TYPE", SAME),
+    FACT_COLUMN("version", TEXT, "VERSION", SAME),
+    FACT_COLUMN("reasons", TEXTS, "", SAME),
+    FACT_COLUMN("config", TERM, NULL, SAME),
+    FACT_COLUMN("source", ATOM, "SOURCE", SAME),
+    FACT_COLUMN("node", ATOM, NULL, SAME),
+    FACT_COLUMN("times", NUMBER, "TIMES", SAME),
+    FACT_COLUMN("failed_ms_ago", DURATION_MS, "LAST", SAME),
 };
 
 static bool step_failed(struct fact_walk *w)
@@ -129,8 +142,12 @@ static uint64_t failed_bytes(const struct facts *f)
 /* ---- functions that FunConfigs name and nodes lack ------------------------------------------------------- */
 
 static const struct fact_column missing_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"}, {"field", FACT_ATOM, "FIELD"},       {"function", FACT_TEXT, "FUNCTION"},
-    {"node", FACT_ATOM, "NODE"},       {"request_type", FACT_TEXT, "TYPE"}, {"configs", FACT_NUMBER, "CONFIGS"},
+    FACT_COLUMN("service", TEXT, "SERVICE", SAME),
+    FACT_COLUMN("field", ATOM, "FIELD", SAME),
+    FACT_COLUMN("function", TEXT, "FUNCTION", SAME),
+    FACT_COLUMN("node", ATOM, "NODE", SAME),
+    FACT_COLUMN("request_type", TEXT, "TYPE", SAME),
+    FACT_COLUMN("configs", NUMBER, "CONFIGS", SAME),
 };
 
 static bool step_missing_functions(struct fact_walk *w)
@@ -145,13 +162,20 @@ static bool step_missing_functions(struct fact_walk *w)
 /* ---- services: those that are pulled, then those that are only pushed ------------------------------------ */
 
 static const struct fact_column service_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"},       {"source", FACT_TEXT, "SOURCE"},
-    {"functions", FACT_NUMBER, "FUNCTIONS"}, {"refused", FACT_NUMBER, "REFUSED"},
-    {"failures", FACT_NUMBER, "FAILURES"},   {"pulled_ms_ago", FACT_DURATION_MS, "PULLED"},
-    {"node", FACT_ATOM, "NODE"},             {"last_error", FACT_TEXT, "LAST ERROR"},
-    {"nodes", FACT_TEXTS, NULL},             {"version", FACT_TEXT, NULL},
-    {"releases", FACT_TEXTS, "RELEASES"},    {"troubles", FACT_TEXTS, ""},
-    {"ready_nodes", FACT_TEXTS, "READY NODES"}, {"borrowers", FACT_TEXTS, "BORROWERS"},
+    FACT_COLUMN("service", TEXT, "SERVICE", SAME),
+    FACT_COLUMN("source", TEXT, "SOURCE", SAME),
+    FACT_COLUMN("functions", NUMBER, "FUNCTIONS", SAME),
+    FACT_COLUMN("refused", NUMBER, "REFUSED", SAME),
+    FACT_COLUMN("failures", NUMBER, "FAILURES", SAME),
+    FACT_COLUMN("pulled_ms_ago", DURATION_MS, "PULLED", SAME),
+    FACT_COLUMN("node", ATOM, "NODE", SAME),
+    FACT_COLUMN("last_error", TEXT, "LAST ERROR", SAME),
+    FACT_COLUMN("nodes", TEXTS, NULL, SAME),
+    FACT_COLUMN("version", TEXT, NULL, SAME),
+    FACT_COLUMN("releases", TEXTS, "RELEASES", SAME),
+    FACT_COLUMN("troubles", TEXTS, "", SAME),
+    FACT_COLUMN("ready_nodes", TEXTS, "READY NODES", SAME),
+    FACT_COLUMN("borrowers", TEXTS, "BORROWERS", SAME),
 };
 
 /* The cells that a service's offers fill, and their memory. */
@@ -224,9 +248,14 @@ static bool step_services(struct fact_walk *w)
 /* ---- clients ------------------------------------------------------------------------------------------- */
 
 static const struct fact_column client_columns[] = {
-    {"id", FACT_NUMBER, "ID"},       {"user", FACT_TEXT, "USER"},           {"address", FACT_TEXT, "ADDRESS"},
-    {"socket", FACT_TEXT, "SOCKET"}, {"channels", FACT_NUMBER, "CHANNELS"}, {"unsent_bytes", FACT_BYTES, "UNSENT"},
-    {"node", FACT_ATOM, "NODE"},     {"transport", FACT_ATOM, "TRANSPORT"},
+    FACT_COLUMN("id", NUMBER, "ID", EACH),
+    FACT_COLUMN("user", TEXT, "USER", EACH),
+    FACT_COLUMN("address", TEXT, "ADDRESS", EACH),
+    FACT_COLUMN("socket", TEXT, "SOCKET", EACH),
+    FACT_COLUMN("channels", NUMBER, "CHANNELS", EACH),
+    FACT_COLUMN("unsent_bytes", BYTES, "UNSENT", EACH),
+    FACT_COLUMN("node", ATOM, "NODE", EACH),
+    FACT_COLUMN("transport", ATOM, "TRANSPORT", EACH),
 };
 
 static void give_client(void *ctx, const struct edge_client *c)
@@ -254,8 +283,12 @@ static uint64_t clients_size(const struct facts *f)
 /* ---- links to other nodes ------------------------------------------------------------------------------- */
 
 static const struct fact_column link_columns[] = {
-    {"node", FACT_ATOM, "NODE"},       {"address", FACT_TEXT, "ADDRESS"},  {"up_ms", FACT_DURATION_MS, "UP"},
-    {"bytes_in", FACT_BYTES, "IN"},    {"bytes_out", FACT_BYTES, "OUT"},   {"unsent_bytes", FACT_BYTES, "UNSENT"},
+    FACT_COLUMN("node", ATOM, "NODE", KEY),
+    FACT_COLUMN("address", TEXT, "ADDRESS", WORST),
+    FACT_COLUMN("up_ms", DURATION_MS, "UP", SMALLEST),
+    FACT_COLUMN("bytes_in", BYTES, "IN", SUM),
+    FACT_COLUMN("bytes_out", BYTES, "OUT", SUM),
+    FACT_COLUMN("unsent_bytes", BYTES, "UNSENT", SUM),
 };
 
 static bool step_links(struct fact_walk *w)
@@ -273,10 +306,16 @@ static bool step_links(struct fact_walk *w)
 /* ---- nodes: those that are connected, those that should be, and those that fit no pattern --- */
 
 static const struct fact_column node_columns[] = {
-    {"node", FACT_ATOM, "NODE"},        {"up", FACT_FLAG, "UP"},   {"since_ms", FACT_DURATION_MS, "SINCE"},
-    {"address", FACT_TEXT, "ADDRESS"},  {"opened_by", FACT_ATOM, "OPENED BY"}, {"tls", FACT_FLAG, "TLS"},
-    {"calls", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "LAST ERROR"}, {"found_by", FACT_ATOM, "FOUND BY"},
-    {"code", FACT_TEXTS, ""},
+    FACT_COLUMN("node", ATOM, "NODE", KEY),
+    FACT_COLUMN("up", FLAG, "UP", WORST),
+    FACT_COLUMN("since_ms", DURATION_MS, "SINCE", WORST),
+    FACT_COLUMN("address", TEXT, "ADDRESS", WORST),
+    FACT_COLUMN("opened_by", ATOM, "OPENED BY", WORST),
+    FACT_COLUMN("tls", FLAG, "TLS", WORST),
+    FACT_COLUMN("calls", NUMBER, "IN FLIGHT", SUM),
+    FACT_COLUMN("reason", TEXT, "LAST ERROR", WORST),
+    FACT_COLUMN("found_by", ATOM, "FOUND BY", WORST),
+    FACT_COLUMN("code", TEXTS, "", WORST),
 };
 
 /* N-054. They are neither up nor down, so they are in no metric. */
@@ -333,9 +372,13 @@ static bool step_nodes(struct fact_walk *w)
 /* ---- functions by what they take: since the start ------------------------------------------------------------ */
 
 static const struct fact_column top_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"},  {"request_type", FACT_TEXT, "TYPE"},   {"requests", FACT_NUMBER, "REQUESTS"},
-    {"errors", FACT_NUMBER, "ERRORS"},  {"time_ms", FACT_DURATION_MS, "TIME"}, {"mean_us", FACT_NUMBER, "MEAN US"},
-    {"p99_us", FACT_NUMBER, "P99 US"},
+    FACT_COLUMN("service", TEXT, "SERVICE", KEY),
+    FACT_COLUMN("request_type", TEXT, "TYPE", KEY),
+    FACT_COLUMN("requests", NUMBER, "REQUESTS", SUM),
+    FACT_COLUMN("errors", NUMBER, "ERRORS", SUM),
+    FACT_COLUMN("time_ms", DURATION_MS, "TIME", SUM),
+    FACT_COLUMN("mean_us", NUMBER, "MEAN US", MEAN),
+    FACT_COLUMN("p99_us", NUMBER, "P99 US", LARGEST),
 };
 
 static bool step_top(struct fact_walk *w)
@@ -353,7 +396,10 @@ static bool step_top(struct fact_walk *w)
 /* ---- the configuration that is in force ----------------------------------------------------------------------- */
 
 static const struct fact_column config_columns[] = {
-    {"option", FACT_TEXT, "OPTION"}, {"value", FACT_TEXT, "VALUE"}, {"default", FACT_FLAG, "DEFAULT"}};
+    FACT_COLUMN("option", TEXT, "OPTION", SAME),
+    FACT_COLUMN("value", TEXT, "VALUE", SAME),
+    FACT_COLUMN("default", FLAG, "DEFAULT", SAME),
+};
 
 static void give_value(void *ctx, struct slice path, struct slice value, bool is_default)
 {
@@ -369,12 +415,20 @@ static bool step_config(struct fact_walk *w)
 /* ---- applications -------------------------------------------------------------------------------------- */
 
 static const struct fact_column application_columns[] = {
-    {"node", FACT_ATOM, "NODE"},          {"state", FACT_ATOM, "STATE"},   {"endpoint", FACT_ATOM, "ENDPOINT"},
-    {"clients", FACT_NUMBER, "CLIENTS"}, {"asked", FACT_NUMBER, "ASKED"},  {"sockets", FACT_TEXT, "SOCKETS"},
-    {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},     {"application", FACT_NUMBER, ""},
-    {"pages", FACT_NUMBER, "PAGES"},      {"page_failures", FACT_NUMBER, "FAILED"},
-    {"pages_in_flight", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "REASON"},
-    {"why_no_notice", FACT_TEXT, "WHY NO NOTICE"},
+    FACT_COLUMN("node", ATOM, "NODE", KEY),
+    FACT_COLUMN("state", ATOM, "STATE", WORST),
+    FACT_COLUMN("endpoint", ATOM, "ENDPOINT", WORST),
+    FACT_COLUMN("clients", NUMBER, "CLIENTS", SUM),
+    FACT_COLUMN("asked", NUMBER, "ASKED", SUM),
+    FACT_COLUMN("sockets", TEXT, "SOCKETS", WORST),
+    FACT_COLUMN("phoenix", TEXT, "PHOENIX", WORST),
+    FACT_COLUMN("plug", TEXT, "PLUG", WORST),
+    FACT_COLUMN("application", NUMBER, "", KEY),
+    FACT_COLUMN("pages", NUMBER, "PAGES", SUM),
+    FACT_COLUMN("page_failures", NUMBER, "FAILED", SUM),
+    FACT_COLUMN("pages_in_flight", NUMBER, "IN FLIGHT", SUM),
+    FACT_COLUMN("reason", TEXT, "REASON", WORST),
+    FACT_COLUMN("why_no_notice", TEXT, "WHY NO NOTICE", WORST),
 };
 
 /* Why the node does not get its share of new clients. The result may point into text. */
@@ -429,10 +483,13 @@ static bool step_applications(struct fact_walk *w)
 
 /* What their nodes have told of their sockets. */
 static const struct fact_column socket_columns[] = {
-    {"node", FACT_ATOM, "NODE"},          {"path", FACT_TEXT, "PATH"},
-    {"module", FACT_ATOM, "MODULE"},      {"timeout_ms", FACT_MAX_MS, "TIMEOUT"},
-    {"max_frame_bytes", FACT_MAX_BYTES, "MAX FRAME"}, {"origins", FACT_TEXT, "ORIGINS"},
-    {"connect_info", FACT_TEXT, "CONNECT INFO"},
+    FACT_COLUMN("node", ATOM, "NODE", SAME),
+    FACT_COLUMN("path", TEXT, "PATH", SAME),
+    FACT_COLUMN("module", ATOM, "MODULE", SAME),
+    FACT_COLUMN("timeout_ms", MAX_MS, "TIMEOUT", SAME),
+    FACT_COLUMN("max_frame_bytes", MAX_BYTES, "MAX FRAME", SAME),
+    FACT_COLUMN("origins", TEXT, "ORIGINS", SAME),
+    FACT_COLUMN("connect_info", TEXT, "CONNECT INFO", SAME),
 };
 
 static bool step_sockets(struct fact_walk *w)
@@ -453,9 +510,14 @@ static bool step_sockets(struct fact_walk *w)
 }
 
 static const struct fact_column asset_columns[] = {
-    {"url", FACT_TEXT, "URL"},     {"number", FACT_NUMBER, NULL},       {"bytes", FACT_BYTES, "SIZE"},
-    {"hits", FACT_NUMBER, "HITS"}, {"age_ms", FACT_DURATION_MS, "AGE"}, {"encoding", FACT_TEXT, "ENCODING"},
-    {"application", FACT_NUMBER, "APPLICATION"}};
+    FACT_COLUMN("url", TEXT, "URL", EACH),
+    FACT_COLUMN("number", NUMBER, NULL, EACH),
+    FACT_COLUMN("bytes", BYTES, "SIZE", EACH),
+    FACT_COLUMN("hits", NUMBER, "HITS", EACH),
+    FACT_COLUMN("age_ms", DURATION_MS, "AGE", EACH),
+    FACT_COLUMN("encoding", TEXT, "ENCODING", EACH),
+    FACT_COLUMN("application", NUMBER, "APPLICATION", EACH),
+};
 
 static bool step_assets(struct fact_walk *w)
 {
@@ -468,8 +530,12 @@ static bool step_assets(struct fact_walk *w)
 }
 
 static const struct fact_column channel_columns[] = {
-    {"client", FACT_NUMBER, "CLIENT"}, {"topic", FACT_TEXT, "TOPIC"}, {"state", FACT_ATOM, "STATE"},
-    {"node", FACT_ATOM, "NODE"}, {"live_view", FACT_TEXT, "LIVEVIEW"}};
+    FACT_COLUMN("client", NUMBER, "CLIENT", EACH),
+    FACT_COLUMN("topic", TEXT, "TOPIC", EACH),
+    FACT_COLUMN("state", ATOM, "STATE", EACH),
+    FACT_COLUMN("node", ATOM, "NODE", EACH),
+    FACT_COLUMN("live_view", TEXT, "LIVEVIEW", EACH),
+};
 
 static bool step_channels(struct fact_walk *w)
 {
@@ -489,7 +555,10 @@ static uint64_t channels_size(const struct facts *f)
 /* ---- breakers, and requests beside their channel ---------------------------------------------------------- */
 
 static const struct fact_column breaker_columns[] = {
-    {"node", FACT_ATOM, "NODE"}, {"state", FACT_ATOM, "STATE"}, {"failures", FACT_NUMBER, "FAILURES"}};
+    FACT_COLUMN("node", ATOM, "NODE", KEY),
+    FACT_COLUMN("state", ATOM, "STATE", WORST),
+    FACT_COLUMN("failures", NUMBER, "FAILURES", SUM),
+};
 
 static bool step_breakers(struct fact_walk *w)
 {
@@ -503,8 +572,12 @@ static bool step_breakers(struct fact_walk *w)
 }
 
 static const struct fact_column pool_columns[] = {
-    {"pool", FACT_ATOM, "POOL"},          {"running", FACT_NUMBER, "RUNNING"},   {"waiting", FACT_NUMBER, "WAITING"},
-    {"free", FACT_NUMBER, "FREE"},        {"executed", FACT_NUMBER, "EXECUTED"}, {"failed", FACT_NUMBER, "FAILED"},
+    FACT_COLUMN("pool", ATOM, "POOL", KEY),
+    FACT_COLUMN("running", NUMBER, "RUNNING", SUM),
+    FACT_COLUMN("waiting", NUMBER, "WAITING", SUM),
+    FACT_COLUMN("free", NUMBER, "FREE", SUM),
+    FACT_COLUMN("executed", NUMBER, "EXECUTED", SUM),
+    FACT_COLUMN("failed", NUMBER, "FAILED", SUM),
 };
 
 static bool step_pools(struct fact_walk *w)
@@ -523,13 +596,13 @@ static bool step_pools(struct fact_walk *w)
 /* ---- running calls, and the nodes that they avoid -------------------------------------------------------- */
 
 static const struct fact_column running_columns[] = {
-    {"name", FACT_TEXT, "NAME"},
-    {"kind", FACT_ATOM, "KIND"},
-    {"running", FACT_NUMBER, "RUNNING"},
-    {"max_running", FACT_NUMBER, "MAX"},
-    {"auto_limit", FACT_NUMBER, "AUTO LIMIT"},
-    {"waiting", FACT_NUMBER, "WAITING"},
-    {"refused", FACT_NUMBER, "REFUSED"},
+    FACT_COLUMN("name", TEXT, "NAME", KEY),
+    FACT_COLUMN("kind", ATOM, "KIND", KEY),
+    FACT_COLUMN("running", NUMBER, "RUNNING", SUM),
+    FACT_COLUMN("max_running", NUMBER, "MAX", SAME),
+    FACT_COLUMN("auto_limit", NUMBER, "AUTO LIMIT", SUM),
+    FACT_COLUMN("waiting", NUMBER, "WAITING", SUM),
+    FACT_COLUMN("refused", NUMBER, "REFUSED", SUM),
 };
 
 static uint64_t known_if(bool is_known, uint64_t number)
@@ -553,10 +626,10 @@ static bool step_running(struct fact_walk *w)
 }
 
 static const struct fact_column avoided_columns[] = {
-    {"function", FACT_TEXT, "FUNCTION"},
-    {"node", FACT_ATOM, "NODE"},
-    {"failed_percent", FACT_NUMBER, "FAILED %"},
-    {"workers", FACT_NUMBER, "WORKERS"},
+    FACT_COLUMN("function", TEXT, "FUNCTION", KEY),
+    FACT_COLUMN("node", ATOM, "NODE", KEY),
+    FACT_COLUMN("failed_percent", NUMBER, "FAILED %", LARGEST),
+    FACT_COLUMN("workers", NUMBER, "WORKERS", SUM),
 };
 
 static bool step_avoided(struct fact_walk *w)
@@ -574,8 +647,11 @@ static bool step_avoided(struct fact_walk *w)
 /* ---- sticky nodes: who sticks is kept as hashes ---------------------------------------------------------- */
 
 static const struct fact_column sticky_columns[] = {
-    {"service", FACT_NUMBER, "SERVICE"}, {"request_type", FACT_NUMBER, "TYPE"},      {"value", FACT_NUMBER, "VALUE"},
-    {"node", FACT_ATOM, "NODE"},         {"used_ms_ago", FACT_DURATION_MS, "USED"},
+    FACT_COLUMN("service", NUMBER, "SERVICE", EACH),
+    FACT_COLUMN("request_type", NUMBER, "TYPE", EACH),
+    FACT_COLUMN("value", NUMBER, "VALUE", EACH),
+    FACT_COLUMN("node", ATOM, "NODE", EACH),
+    FACT_COLUMN("used_ms_ago", DURATION_MS, "USED", EACH),
 };
 
 /* Of the node's name, too, only the hash is kept: it has one while it is connected. */
@@ -612,9 +688,14 @@ static uint64_t sticky_bytes(const struct facts *f)
 /* ---- rate limits, and what they count ---------------------------------------------------------------------- */
 
 static const struct fact_column limit_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"},         {"request_type", FACT_TEXT, "TYPE"}, {"key", FACT_TEXT, "KEY"},
-    {"window_ms", FACT_DURATION_MS, "WINDOW"}, {"max_requests", FACT_NUMBER, "MAX"}, {"dry_run", FACT_FLAG, "DRY RUN"},
-    {"values", FACT_NUMBER, "VALUES"},         {"refused", FACT_NUMBER, "REFUSED"},
+    FACT_COLUMN("service", TEXT, "SERVICE", KEY),
+    FACT_COLUMN("request_type", TEXT, "TYPE", KEY),
+    FACT_COLUMN("key", TEXT, "KEY", KEY),
+    FACT_COLUMN("window_ms", DURATION_MS, "WINDOW", KEY),
+    FACT_COLUMN("max_requests", NUMBER, "MAX", KEY),
+    FACT_COLUMN("dry_run", FLAG, "DRY RUN", KEY),
+    FACT_COLUMN("values", NUMBER, "VALUES", SUM),
+    FACT_COLUMN("refused", NUMBER, "REFUSED", SUM),
 };
 
 static bool is_global(const struct rate_limit *l)
@@ -638,9 +719,14 @@ static bool step_limits(struct fact_walk *w)
 
 /* The library has a table for each kind; here the counters of both lie in one. */
 static const struct fact_column counter_columns[] = {
-    {"service", FACT_TEXT, "SERVICE"},        {"request_type", FACT_TEXT, "TYPE"}, {"key", FACT_TEXT, "KEY"},
-    {"value", FACT_TEXT, "VALUE"},            {"requests", FACT_NUMBER, "REQUESTS"}, {"max_requests", FACT_NUMBER, "MAX"},
-    {"window_ms", FACT_DURATION_MS, "WINDOW"}, {"last_ms_ago", FACT_DURATION_MS, "LAST"},
+    FACT_COLUMN("service", TEXT, "SERVICE", KEY),
+    FACT_COLUMN("request_type", TEXT, "TYPE", KEY),
+    FACT_COLUMN("key", TEXT, "KEY", KEY),
+    FACT_COLUMN("value", TEXT, "VALUE", KEY),
+    FACT_COLUMN("requests", NUMBER, "REQUESTS", SUM),
+    FACT_COLUMN("max_requests", NUMBER, "MAX", KEY),
+    FACT_COLUMN("window_ms", DURATION_MS, "WINDOW", KEY),
+    FACT_COLUMN("last_ms_ago", DURATION_MS, "LAST", SMALLEST),
 };
 enum { OF_FUNCTION = 2 }; /* columns that a global limit does without */
 
@@ -712,8 +798,11 @@ static uint64_t function_bytes(const struct facts *f)
 /* ---- relay groups -------------------------------------------------------------------------------------- */
 
 static const struct fact_column group_columns[] = {
-    {"group", FACT_TEXT, "GROUP"},       {"type", FACT_ATOM, "TYPE"},     {"members", FACT_NUMBER, "MEMBERS"},
-    {"active", FACT_NUMBER, "ACTIVE"},   {"connections", FACT_NUMBER, "CONNECTIONS"},
+    FACT_COLUMN("group", TEXT, "GROUP", SAME),
+    FACT_COLUMN("type", ATOM, "TYPE", SAME),
+    FACT_COLUMN("members", NUMBER, "MEMBERS", SAME),
+    FACT_COLUMN("active", NUMBER, "ACTIVE", SAME),
+    FACT_COLUMN("connections", NUMBER, "CONNECTIONS", SAME),
 };
 
 static bool step_groups(struct fact_walk *w)
@@ -734,11 +823,15 @@ static uint64_t groups_size(const struct facts *f)
 /* ---- the fleet ----------------------------------------------------------------------------------------- */
 
 static const struct fact_column member_columns[] = {
-    {"member", FACT_TEXT, "MEMBER"},     {"state", FACT_ATOM, "STATE"},
-    {"version", FACT_TEXT, "VERSION"},   {"clients", FACT_NUMBER, "CLIENTS"},
-    {"requests_per_s", FACT_NUMBER, "REQUESTS/S"}, {"errors", FACT_NUMBER, "ERRORS"},
-    {"warnings", FACT_NUMBER, "WARNINGS"}, {"differs_in", FACT_TEXT, "DIFFERS IN"},
-    {"findings", FACT_TEXTS, ""},
+    FACT_COLUMN("member", TEXT, "MEMBER", SAME),
+    FACT_COLUMN("state", ATOM, "STATE", SAME),
+    FACT_COLUMN("version", TEXT, "VERSION", SAME),
+    FACT_COLUMN("clients", NUMBER, "CLIENTS", SAME),
+    FACT_COLUMN("requests_per_s", NUMBER, "REQUESTS/S", SAME),
+    FACT_COLUMN("errors", NUMBER, "ERRORS", SAME),
+    FACT_COLUMN("warnings", NUMBER, "WARNINGS", SAME),
+    FACT_COLUMN("differs_in", TEXT, "DIFFERS IN", SAME),
+    FACT_COLUMN("findings", TEXTS, "", SAME),
 };
 
 static bool step_members(struct fact_walk *w)
@@ -760,8 +853,11 @@ static bool step_members(struct fact_walk *w)
 /* ---- findings ------------------------------------------------------------------------------------------ */
 
 static const struct fact_column finding_columns[] = {
-    {"number", FACT_NUMBER, NULL}, {"severity", FACT_ATOM, "SEVERITY"}, {"check", FACT_ATOM, "CHECK"},
-    {"text", FACT_TEXT, ""}};
+    FACT_COLUMN("number", NUMBER, NULL, SAME),
+    FACT_COLUMN("severity", ATOM, "SEVERITY", SAME),
+    FACT_COLUMN("check", ATOM, "CHECK", SAME),
+    FACT_COLUMN("text", TEXT, "", SAME),
+};
 
 static void give_finding(void *walk, const struct finding *f)
 {

@@ -25,11 +25,27 @@ enum fact_kind {
     FACT_TERM /* for nodes only */
 };
 
+/* What `beamgate ctl` makes of the values that the workers have in a column. */
+enum fact_merge {
+    FACT_MERGE_EACH,  /* nothing: each worker's rows are shown, with its number */
+    FACT_MERGE_SAME,  /* all workers have the same value, so any one's is shown */
+    FACT_MERGE_KEY,   /* rows become one if they agree in all columns with this rule */
+    FACT_MERGE_WORST, /* the value of the worker whose row has the worst state */
+    FACT_MERGE_SUM,
+    FACT_MERGE_LARGEST,
+    FACT_MERGE_SMALLEST,
+    FACT_MERGE_MEAN /* the mean, weighted by the table's first column that is summed */
+};
+
 struct fact_column {
+    enum fact_merge merge; /* comes first, so that a column in braces that lacks it does not compile */
     const char *name;
     enum fact_kind kind;
     const char *title; /* in a list for people; NULL: not there. "" in a line of its own, under the others */
 };
+
+/* Declares a column, as in FACT_COLUMN("bytes_in", BYTES, "IN", SUM). */
+#define FACT_COLUMN(name, kind, title, merge) {FACT_MERGE_##merge, (name), FACT_##kind, (title)}
 
 enum { FACT_COLUMNS_MAX = 16 };
 #define FACT_UNKNOWN UINT64_MAX
@@ -47,7 +63,7 @@ struct fact_table {
     const char *ets_name;
     const struct fact_column *columns;
     uint32_t columns_count;
-    uint32_t keys;   /* so many of the columns, the first, are the key */
+    uint32_t keys;   /* so many of the columns, the first, are the key in ets, and the order of a list */
     uint32_t object; /* and so many, with these, an object of the ets table */
     size_t part;     /* the member of struct facts without which there is no table */
     bool (*step)(struct fact_walk *w);

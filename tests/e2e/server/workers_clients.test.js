@@ -22,7 +22,10 @@ const MORE = `pubsub: {names: [MyApp.PubSub]}
 presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["here:*"]}]
 relay_groups: {client_functions: [relay_msg]}
 rate_limiter:
-  api_limits: [{service: user_service, request_type: echo, key: user_id, max_requests: 10, window_ms: 600000}]
+  api_limits:
+    - {service: user_service, request_type: echo, key: user_id, max_requests: 10, window_ms: 600000}
+    - {service: user_service, request_type: echo, key: user_id, max_requests: 50, window_ms: 600000, dry_run: true}
+    - {service: user_service, request_type: echo, key: user_id, max_requests: 90, window_ms: 900000}
 `;
 let run, svc, gateway, ca, tlsPorts;
 let closers = [];
@@ -130,8 +133,10 @@ describe("on any worker", () => {
     const passed = [];
     for (const conn of [...conns, ...conns]) passed.push((await conn.call("echo", { msg: "x" })).push.success);
     assert.deepEqual(passed, [...Array(10).fill(true), false, false]);
-    assert.equal((await gateway.json("limits"))[0].refused, 2);
-    assert.equal((await gateway.json("counters"))[0].requests, 10);
+    const byMax = async (table, column) =>
+      Object.fromEntries((await gateway.json(table)).map((row) => [row.max_requests, row[column]]));
+    assert.deepEqual(await byMax("counters", "requests"), { 10: 10, 50: 10, 90: 10 });
+    assert.deepEqual(await byMax("limits", "refused"), { 10: 2, 50: 0, 90: 0 });
     await gateway.json("upgrade");
     assert.match((await (await open("hasty")).call("echo", { msg: "x" })).push.error, /Rate limit/);
   });

@@ -77,11 +77,13 @@ static void a_cut_never_splits_a_character(void **state)
 
 static const char *table(const char *rows, size_t width)
 {
-    static const struct fact_column columns[] = {{"name", FACT_TEXT, "NAME"},
-                                                 {"size", FACT_BYTES, "SIZE"},
-                                                 {"hidden", FACT_TEXT, NULL},
-                                                 {"age", FACT_DURATION_MS, "AGE"},
-                                                 {"note", FACT_TEXT, "NOTE"}};
+    static const struct fact_column columns[] = {
+        FACT_COLUMN("name", TEXT, "NAME", SAME),
+        FACT_COLUMN("size", BYTES, "SIZE", SAME),
+        FACT_COLUMN("hidden", TEXT, NULL, SAME),
+        FACT_COLUMN("age", DURATION_MS, "AGE", SAME),
+        FACT_COLUMN("note", TEXT, "NOTE", SAME),
+    };
     const struct fact_table facts = {.columns = columns, .columns_count = ARRAY_SIZE(columns), .keys = 1};
     struct buf b;
     json_t *list = json_loads(rows, 0, NULL);

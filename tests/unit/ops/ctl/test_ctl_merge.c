@@ -3,6 +3,7 @@
 
 #include "base/metrics.h"
 #include "c_src/ops/ctl/ctl_merge.h"
+#include "ops/facts/fact_tables.h"
 
 /* Single quotes stand for double ones. */
 static json_t *parse(const char *text)
@@ -37,6 +38,24 @@ static void assert_merged(const char *command, const char *by, const char *answe
     json_decref(got);
 }
 
+/* A sum would be ignored in a table for which one worker is asked. */
+static void the_rules_of_a_table_fit_the_way_of_its_command(void **state)
+{
+    (void)state;
+    for (const struct ctl_command *c = ctl_commands; c < ctl_commands + ctl_commands_count; c++) {
+        const struct fact_table *t = c->table ? c->table : fact_table_find(slice_str(c->name));
+        enum fact_merge unmerged = c->workers.whom == CTL_ASK_ONE ? FACT_MERGE_SAME : FACT_MERGE_EACH;
+        bool has_key = false;
+        for (uint32_t i = 0; t && i < t->columns_count; i++) {
+            enum fact_merge rule = t->columns[i].merge;
+            has_key = has_key || rule == FACT_MERGE_KEY;
+            if (c->workers.by_key ? rule == FACT_MERGE_EACH : rule != unmerged)
+                fail_msg("ctl %s cannot apply the rule of its column %s", c->name, t->columns[i].name);
+        }
+        assert_int_equal(has_key, c->workers.by_key);
+    }
+}
+
 static void a_node_is_down_if_one_worker_lacks_it(void **state)
 {
     (void)state;
@@ -44,6 +63,31 @@ static void a_node_is_down_if_one_worker_lacks_it(void **state)
                   "[{'node':'a','up':true,'calls':2},{'node':'a','up':false,'calls':0,'reason':'refused'},"
                   "{'node':'a','up':true,'calls':1},{'node':'b','up':true,'calls':1}]",
                   "[{'node':'a','up':false,'calls':3,'reason':'refused'},{'node':'b','up':true,'calls':1}]");
+}
+
+static void each_application_of_a_node_keeps_its_row(void **state)
+{
+    (void)state;
+    assert_merged("applications", "",
+                  "[{'node':'a','application':0,'clients':1},{'node':'a','application':1,'clients':20},"
+                  "{'node':'a','application':0,'clients':2},{'node':'a','application':1,'clients':30}]",
+                  "[{'node':'a','application':0,'clients':3},{'node':'a','application':1,'clients':50}]");
+}
+
+static void an_avoided_node_shows_its_highest_share_of_failures(void **state)
+{
+    (void)state;
+    assert_merged("avoided", "",
+                  "[{'function':'f','node':'a','failed_percent':40,'workers':1},"
+                  "{'function':'f','node':'a','failed_percent':90,'workers':1}]",
+                  "[{'function':'f','node':'a','failed_percent':90,'workers':2}]");
+}
+
+static void a_link_is_as_old_as_its_newest_connection(void **state)
+{
+    (void)state;
+    assert_merged("links", "", "[{'node':'a','up_ms':900,'bytes_in':1},{'node':'a','up_ms':5,'bytes_in':2}]",
+                  "[{'node':'a','up_ms':5,'bytes_in':3}]");
 }
 
 #define TOP(type, requests, mean, p99)                                                                                 \
@@ -95,7 +139,11 @@ static void stats_add_what_is_not_a_copy(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_rules_of_a_table_fit_the_way_of_its_command),
         cmocka_unit_test(a_node_is_down_if_one_worker_lacks_it),
+        cmocka_unit_test(each_application_of_a_node_keeps_its_row),
+        cmocka_unit_test(an_avoided_node_shows_its_highest_share_of_failures),
+        cmocka_unit_test(a_link_is_as_old_as_its_newest_connection),
         cmocka_unit_test(top_ranks_the_sums),
         cmocka_unit_test(top_refuses_an_order_that_it_does_not_know),
         cmocka_unit_test(a_gauge_has_one_rule_under_both_its_names),
