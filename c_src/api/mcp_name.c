@@ -4,6 +4,7 @@
  */
 #include "mcp_name.h"
 
+#include "base/hex.h"
 #include "base/text.h"
 
 enum { HASH_DIGITS = 12, STEM_MAX = MCP_PORTABLE_MAX - 1 - HASH_DIGITS };
@@ -69,7 +70,7 @@ void mcp_name_portable(struct slice service, struct slice function, struct mcp_n
     hash ^= hash >> (4 * HASH_DIGITS);
     name->text[name->len++] = '-';
     for (unsigned i = 0; i < HASH_DIGITS; i++, hash >>= 4)
-        name->text[name->len++] = "0123456789abcdef"[hash & 15];
+        name->text[name->len++] = hex_char(hash);
 }
 
 bool mcp_name_split(struct slice text, struct mcp_name *service, struct slice *function)

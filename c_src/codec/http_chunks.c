@@ -1,7 +1,7 @@
 /* http_chunks.c: parses a chunked body. Every line ends in CRLF and has no other control character than a tab. */
 #include "codec/http_chunks.h"
 
-#include "base/text.h"
+#include "base/hex.h"
 
 enum state {
     SIZE,

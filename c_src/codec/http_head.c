@@ -8,6 +8,7 @@
 
 #include <strings.h>
 
+#include "base/hex.h"
 #include "base/text.h"
 #include "codec/json.h"
 
@@ -265,21 +266,33 @@ int http_body_length(const struct http_head *h, size_t *len)
     return http_header_next(h, "content-length", &pos, &value) ? BG_EINVAL : BG_OK;
 }
 
+/* Appends s with its escapes decoded. Returns false at a malformed escape, unless s is a path. */
+static inline bool percent_decode(struct slice s, bool is_path, struct buf *out)
+{
+    for (size_t i = 0; i < s.len; i++) {
+        int byte = s.ptr[i] == '%' && i + 2 < s.len ? hex_byte(s.ptr + i + 1) : -1;
+        if (byte >= 0 && !(is_path && byte == '/')) {
+            buf_putc(out, byte);
+            i += 2;
+        } else if (s.ptr[i] == '%' && !is_path) {
+            return false;
+        } else {
+            buf_putc(out, s.ptr[i] == '+' && !is_path ? ' ' : s.ptr[i]);
+        }
+    }
+    return true;
+}
+
+void http_path_decode(struct slice path, struct buf *out)
+{
+    (void)percent_decode(path, true, out);
+}
+
 int http_url_decode(struct slice s, struct buf *out)
 {
     size_t start = out->len;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.ptr[i] != '%') {
-            buf_putc(out, s.ptr[i] == '+' ? ' ' : s.ptr[i]);
-            continue;
-        }
-        int high = i + 1 < s.len ? hex_digit(s.ptr[i + 1]) : -1;
-        int low = i + 2 < s.len ? hex_digit(s.ptr[i + 2]) : -1;
-        if (high < 0 || low < 0)
-            return BG_EINVAL;
-        buf_putc(out, high << 4 | low);
-        i += 2;
-    }
+    if (!percent_decode(s, false, out))
+        return BG_EINVAL;
     if (!buf_ok(out)) /* half a value must not pass for the value */
         return BG_ENOMEM;
     size_t len = out->len - start;

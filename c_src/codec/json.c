@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 
+#include "base/hex.h"
 #include "base/text.h"
 #include "text_scan.h"
 

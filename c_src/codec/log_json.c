@@ -2,8 +2,8 @@
 #include "codec/log_json.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
+#include "base/hex.h"
 #include "base/text.h"
 #include "codec/json.h"
 
@@ -50,7 +50,7 @@ static void put_quoted(const struct log_field *f, struct buf *out)
         bool is_escape = f->escaped && *p == '\\' && p + 1 < end;
         p += is_escape;
         if (is_escape && *p == 'x' && p + 2 < end) {
-            text[n++] = (char)strtoul((const char[]){p[1], p[2], '\0'}, NULL, 16);
+            text[n++] = (char)hex_byte(p + 1);
             p += 2;
         } else {
             text[n++] = *p;

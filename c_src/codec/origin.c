@@ -9,6 +9,7 @@
  */
 #include "codec/origin.h"
 
+#include "base/hex.h"
 #include "base/text.h"
 
 static bool host_char(char c)
@@ -19,7 +20,7 @@ static bool host_char(char c)
 
 static bool address_char(char c)
 {
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F') || c == ':' || c == '.';
+    return hex_digit(c) >= 0 || c == ':' || c == '.';
 }
 
 static size_t span(struct slice s, bool (*is)(char c))

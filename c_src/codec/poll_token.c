@@ -5,16 +5,15 @@
 
 #include <openssl/hmac.h>
 
-#include "codec/traceparent.h"
+#include "base/hex.h"
 
 static const struct slice beginning = SLICE_LIT("bglp-");
 
 static void put_hex(struct buf *out, const uint8_t *bytes, size_t n)
 {
-    static const char digits[] = "0123456789abcdef";
     for (size_t i = 0; i < n; i++) {
-        buf_putc(out, digits[bytes[i] >> 4]);
-        buf_putc(out, digits[bytes[i] & 15]);
+        buf_putc(out, hex_char(bytes[i] >> 4));
+        buf_putc(out, hex_char(bytes[i]));
     }
 }
 

@@ -1,6 +1,7 @@
 /* toon_read.c: TOON to JSON, line by line; see toon.h. Of repeated keys the first counts later, as in JSON (E-234). */
 #include "codec/toon.h"
 
+#include "base/hex.h"
 #include "base/text.h"
 
 enum { CELL = 1 }; /* placeholder for a value in the JSON of a table's row; JSON has no raw control characters */
@@ -89,7 +90,7 @@ static bool is_escape(struct slice s)
     if (s.len < 5 || s.ptr[0] != 'u')
         return false;
     for (size_t i = 1; i < 5; i++)
-        if (!s.ptr[i] || !strchr("0123456789abcdefABCDEF", s.ptr[i]))
+        if (hex_digit(s.ptr[i]) < 0)
             return false;
     return (s.ptr[1] | 0x20) != 'd' || s.ptr[2] < '8'; /* Surrogates are not allowed. */
 }
@@ -109,7 +110,7 @@ static int put_string(const struct reader *r, struct slice token, struct buf *ou
             return fail(r, "a string has an invalid escape");
         if (c < ' ')
             buf_puts(out, c < 16 ? "\\u000" : "\\u001");
-        buf_putc(out, c < ' ' ? "0123456789abcdef"[c & 15] : c);
+        buf_putc(out, c < ' ' ? hex_char(c) : c);
         if (c == '\\')
             buf_putc(out, token.ptr[++i]);
     }

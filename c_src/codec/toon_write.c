@@ -4,6 +4,7 @@
  */
 #include "codec/toon.h"
 
+#include "base/hex.h"
 #include "base/text.h"
 
 /* DIALECT_COMMON is what both ToonEx 1.1 and readers of TOON 4 understand (P-3500). */
@@ -211,7 +212,7 @@ static void put_string(struct writer *w, struct slice raw, bool (*is_bare)(struc
             buf_putc(w->out, escapes[c]);
         } else if (c < ' ' && w->dialect == DIALECT_CANONICAL) {
             buf_puts(w->out, c < 16 ? "\\u000" : "\\u001");
-            buf_putc(w->out, "0123456789abcdef"[c & 15]);
+            buf_putc(w->out, hex_char(c));
         } else {
             buf_putc(w->out, c);
         }

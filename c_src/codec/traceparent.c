@@ -1,24 +1,9 @@
 /* traceparent.c: see traceparent.h. */
 #include "codec/traceparent.h"
 
+#include "base/hex.h"
+
 enum { TRACE_AT = 3, SPAN_AT = 36, FLAGS_AT = 53 };
-
-/* Lower case only, as the specification has it. */
-static int digit(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-bool hex_read(const char *text, uint8_t *bytes, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        int high = digit(text[2 * i]), low = digit(text[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return false;
-        bytes[i] = (uint8_t)(high << 4 | low);
-    }
-    return true;
-}
 
 static bool is_zero(const uint8_t *bytes, size_t n)
 {
@@ -44,16 +29,6 @@ int traceparent_parse(struct slice text, struct trace_context *c)
     read.sampled = flags & 1;
     *c = read;
     return BG_OK;
-}
-
-void hex_print(const uint8_t *bytes, size_t n, char *out)
-{
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < n; i++) {
-        *out++ = digits[bytes[i] >> 4];
-        *out++ = digits[bytes[i] & 15];
-    }
-    *out = '\0';
 }
 
 void traceparent_print(const struct trace_context *c, char out[TRACEPARENT_LEN + 1])

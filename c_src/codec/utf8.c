@@ -3,6 +3,7 @@
  * the same for the scanner, the writers and the term checker, so that text accepted on one side never fails on the
  * other.
  */
+#include "base/text.h"
 #include "codec/json.h"
 #include "text_scan.h"
 
@@ -37,6 +38,13 @@ size_t utf8_valid_prefix(const void *data, size_t len)
             return (size_t)(p - start);
         p += n;
     }
+}
+
+struct slice utf8_take_piece(struct slice *text, struct slice replacement)
+{
+    const struct slice valid = slice_make(text->ptr, utf8_valid_prefix(text->ptr, text->len));
+    *text = slice_drop(*text, valid.len ? valid.len : 1);
+    return valid.len ? valid : replacement;
 }
 
 const char *text_run_rest(const char *p, const char *end)

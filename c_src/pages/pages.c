@@ -1,7 +1,6 @@
 /* pages.c: says which requests are pages, and starts and ends that part. pages_internal.h lists the other files. */
 #include "pages_internal.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 
 #include "codec/text_file.h"
@@ -12,21 +11,6 @@ struct page_app *pages_application(struct pages *all, const struct http_head *h,
     return index < 0 ? NULL : &all->apps[index];
 }
 
-/* A router decodes each part as URI.decode/1 does, which leaves a malformed escape as it is. An escaped slash stays
- * within its part, and so is not decoded here. */
-static void decode_path(struct slice path, struct buf *out)
-{
-    buf_reset(out);
-    for (size_t i = 0; i < path.len; i++) {
-        int byte = '/';
-        if (path.ptr[i] == '%' && i + 2 < path.len && isxdigit((unsigned char)path.ptr[i + 1]) &&
-            isxdigit((unsigned char)path.ptr[i + 2]))
-            byte = (int)strtol((const char[]){path.ptr[i + 1], path.ptr[i + 2], '\0'}, NULL, 16);
-        buf_putc(out, byte == '/' ? path.ptr[i] : byte);
-        i += byte == '/' ? 0 : 2;
-    }
-}
-
 bool pages_is_socket(const struct page_app *app, struct slice path)
 {
     struct pages *all = app->all;
@@ -34,7 +18,8 @@ bool pages_is_socket(const struct page_app *app, struct slice path)
         return true;
     if (!memchr(path.ptr, '%', path.len))
         return false;
-    decode_path(path, &all->text);
+    buf_reset(&all->text);
+    http_path_decode(path, &all->text);
     return !buf_ok(&all->text) || hosted_is_socket_route(all->o.hosted, app->index, buf_slice(&all->text));
 }
 

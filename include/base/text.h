@@ -71,15 +71,6 @@ static inline bool slice_among(struct slice s, const char *const *words, size_t 
     return count > 0;
 }
 
-/* Returns the value of a hexadecimal digit of either case, or -1. */
-static inline int hex_digit(int c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Reads all of s as a decimal number of at most max, which has no sign and no leading zero. */
 static inline bool slice_decimal(struct slice s, uint16_t max, unsigned *v)
 {

@@ -62,5 +62,8 @@ int http_query_get(struct slice query, const char *name, struct buf *out) MUST_C
 /* Appends s with %xx and + decoded. BG_EINVAL on a % without two hex digits or when the result is not UTF-8; BG_ENOMEM
  * when out has no room. */
 int http_url_decode(struct slice s, struct buf *out) MUST_CHECK;
+/* Appends the path as a Phoenix router sees it. That decodes each segment as URI.decode/1 does, which leaves + and a
+ * malformed escape as they are. An escaped slash stays within its segment, and so is not decoded here. */
+void http_path_decode(struct slice path, struct buf *out);
 
 #endif

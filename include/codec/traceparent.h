@@ -19,9 +19,5 @@ struct trace_context {
 int traceparent_parse(struct slice text, struct trace_context *c) MUST_CHECK;
 /* The same in version 00, with a NUL behind it. */
 void traceparent_print(const struct trace_context *c, char out[TRACEPARENT_LEN + 1]);
-/* n bytes as 2n hexadecimal digits and a NUL. */
-void hex_print(const uint8_t *bytes, size_t n, char *out);
-/* Reads 2n hexadecimal digits in lower case. Returns false if text has anything else there. */
-bool hex_read(const char *text, uint8_t *bytes, size_t n) MUST_CHECK;
 
 #endif

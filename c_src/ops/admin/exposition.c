@@ -61,7 +61,7 @@ static void put_character(struct buf *out, char c)
     if (c == '\n')
         buf_puts(out, "\\n");
     else if ((unsigned char)c < ' ')
-        buf_puts(out, "\xef\xbf\xbd");
+        buf_add_slice(out, UTF8_REPLACEMENT);
     else if (c == '"' || c == '\\')
         buf_printf(out, "\\%c", c);
     else
@@ -72,13 +72,9 @@ void exposition_label(struct buf *labels, const char *name, struct slice value)
 {
     buf_printf(labels, "%s%s=\"", labels->len ? "," : "", name);
     while (value.len) {
-        size_t good = utf8_valid_prefix(value.ptr, value.len);
-        for (size_t i = 0; i < good; i++)
-            put_character(labels, value.ptr[i]);
-        if (good < value.len)
-            buf_puts(labels, "\xef\xbf\xbd");
-        good += good < value.len;
-        value = slice_make(value.ptr + good, value.len - good);
+        const struct slice piece = utf8_take_piece(&value, UTF8_REPLACEMENT);
+        for (size_t i = 0; i < piece.len; i++)
+            put_character(labels, piece.ptr[i]);
     }
     buf_putc(labels, '"');
 }

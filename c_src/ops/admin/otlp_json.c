@@ -1,6 +1,7 @@
 /* otlp_json.c: see otlp_json.h. Names of attributes are those of OpenTelemetry's conventions for RPC. */
 #include "otlp_json.h"
 
+#include "base/hex.h"
 #include "base/text.h"
 #include "codec/baggage.h"
 #include "codec/json.h"

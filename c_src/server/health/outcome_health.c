@@ -166,7 +166,7 @@ static void report(const struct server *s, struct health *h, enum outcome how, c
     const uint64_t key = v->key + (how == OUTCOME_ABANDONED);
     const struct slice subject = slice_make(&key, sizeof(key));
     char since[sizeof("00:00:00")] = "";
-    struct buf text = {0};
+    struct buf text = {0}, valid = {0};
     struct tm tm;
     time_t since_s = health_wall_s(health_since(h, subject, v->since_us));
     if (gmtime_r(&since_s, &tm))
@@ -182,10 +182,11 @@ static void report(const struct server *s, struct health *h, enum outcome how, c
     put_clients(v->clients, &text);
     if (v->kind == ATTEMPT_CALL && how != OUTCOME_REFUSED)
         load_put_advice(s, v, &text);
-    for (size_t at = 0; at < text.len && (at += utf8_valid_prefix(text.data + at, text.len - at)) < text.len;)
-        text.data[at] = '?';
-    (v->is_error ? health_error : health_warning)(h, subject, "%.*s %s", SLICE_ARGS(buf_slice(&text)),
+    for (struct slice rest = buf_slice(&text); rest.len > 0;)
+        buf_add_slice(&valid, utf8_take_piece(&rest, SLICE_LIT("?")));
+    (v->is_error ? health_error : health_warning)(h, subject, "%.*s %s", SLICE_ARGS(buf_slice(&valid)),
                                                   words[v->kind].remedy);
+    buf_fini(&valid);
     buf_fini(&text);
 }
 

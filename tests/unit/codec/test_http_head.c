@@ -206,6 +206,15 @@ static void a_parameter_without_room_is_none(void **state)
     buf_fini(&out);
 }
 
+static void a_path_keeps_plus_signs_escaped_slashes_and_malformed_escapes(void **state)
+{
+    (void)state;
+    struct buf out = {0};
+    http_path_decode(SLICE_LIT("/%6cive+%2F%2f%zz%%4A%4"), &out);
+    assert_true(slice_is(buf_slice(&out), "/live+%2F%2f%zz%J%4"));
+    buf_fini(&out);
+}
+
 /* Where two readers could see two ends of a body there is no answer to where it ends. */
 static void a_body_has_one_length_or_none(void **state)
 {
@@ -254,6 +263,7 @@ int main(void)
         cmocka_unit_test(heads_are_limited),
         cmocka_unit_test(query_parameters_are_decoded),
         cmocka_unit_test(a_parameter_without_room_is_none),
+        cmocka_unit_test(a_path_keeps_plus_signs_escaped_slashes_and_malformed_escapes),
         cmocka_unit_test(a_body_has_one_length_or_none),
     };
     return cmocka_run_group_tests_name("http_head", tests, NULL, NULL);

@@ -3,6 +3,8 @@
 
 #include "fake_world.h"
 
+#include "base/hex.h"
+
 #define PARENT "00-5b8efff798038103d269b633813fc60c-eee19b7ec3c1b174-01"
 #define ASK(type, more) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"r\"" more "}"
 #define OF_TRACE(text) ",\"traceparent\":\"" text "\""
