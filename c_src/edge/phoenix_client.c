@@ -59,6 +59,7 @@ const struct session *client_session(const struct phoenix_socket *s, const struc
         .conn = s->transport->id,
         .device_id = slice_make(end, p.device_len),
         .traceparent = client_traceparent(s),
+        .is_from_application = socket_has_auth(s->config, AUTH_APPLICATION),
     };
     if (s->person.assigns_len)
         identity_tell(s->config, client_assigns(s), s->has_claims, &s->px->session);

@@ -22,6 +22,7 @@ defmodule Sessions.Socket do
   defp token(_), do: nil
 
   defp shaped(caller, nil), do: caller
+  defp shaped(caller, "no_session"), do: Map.delete(caller, :session)
   defp shaped(caller, "struct"), do: Map.put(caller, :__struct__, User)
   defp shaped(caller, "id"), do: caller.user_id
   defp shaped(caller, "no_user"), do: Map.delete(caller, :user_id)

@@ -63,6 +63,7 @@ static const struct {
 static const char result_encoder[] = "result_encoder";
 static const char expose_mark[] = "beamgate_expose";
 static const char read_only_mark[] = "beamgate_read_only";
+static const char precheck_mark[] = "beamgate_precheck";
 static const char struct_name[] = "Elixir.PhoenixGenApi.Structs.FunConfig";
 enum { DEFAULT_TIMEOUT_MS = 5000, UNKNOWN_KEYS_MAX = 64 };
 
@@ -153,7 +154,7 @@ static bool names_function(struct slice value)
 static bool is_optional_key(struct slice name)
 {
     return slice_is(name, result_encoder) || slice_is(name, expose_mark) || slice_is(name, TWIN_MARK) ||
-           slice_is(name, SCOPE_CHECK_MARK) || slice_is(name, read_only_mark);
+           slice_is(name, SCOPE_CHECK_MARK) || slice_is(name, read_only_mark) || slice_is(name, precheck_mark);
 }
 
 /* A field that is set and not known is told of, since it may be there to hide something (F-020). */
@@ -638,6 +639,7 @@ static enum verdict rule_expose_mark(struct compiler *c, struct slice v)
     struct slice mark;
     if (term_map_get(c->fc->term, expose_mark, &mark) && !term_is_nil(mark))
         c->fc->exposure = term_is_atom(mark, "anyone") ? EXPOSED_TO_ANYONE : EXPOSED_RESTRICTED;
+    c->fc->has_precheck = term_map_get(c->fc->term, precheck_mark, &mark) && term_is_atom(mark, "true");
     return RULE_KEPT;
 }
 

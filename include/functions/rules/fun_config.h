@@ -82,6 +82,7 @@ struct fun_config {
     enum response_type response_type;
     bool request_info;
     enum exposure exposure;
+    bool has_precheck;     /* only its node can tell whether arguments fit (E-8651) */
     enum toggle read_only; /* what its @expose says (F-8650) */
     enum permission_kind permission;
     struct slice permission_arg;

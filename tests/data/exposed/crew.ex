@@ -96,8 +96,28 @@ defmodule Crew.Rooms do
   def follow_room(caller, room) when is_atom(room), do: Crew.Table.follow(caller.user_id)
 end
 
+defmodule Crew.Member do
+  defstruct [:user]
+  def for_caller(caller), do: %__MODULE__{user: caller.user_id}
+  def roles(scope), do: if(Crew.Table.state(scope.user) == :demoted, do: [], else: [:member])
+end
+
+defmodule Crew.Refunds do
+  use Beamgate.Service, name: "crew", scope: {Crew.Member, :for_caller}
+
+  def may_refund?(request), do: request.args["size"] == :small or "member" in (request.user_roles || [])
+
+  @spec refund() :: :refunded
+  @expose allow: {:role, ["member"]}
+  def refund, do: :refunded
+
+  @spec judged_refund(:small | :large) :: :refunded
+  @expose allow: {:callback, {Crew.Refunds, :may_refund?, []}}
+  def judged_refund(size \\ :small) when is_atom(size), do: :refunded
+end
+
 defmodule Crew do
-  use Beamgate.Service, name: "crew", scope: {Crew.Scope, :for_caller}, include: [Crew.Teams, Crew.Rooms]
+  use Beamgate.Service, name: "crew", scope: {Crew.Scope, :for_caller}, include: [Crew.Teams, Crew.Rooms, Crew.Refunds]
 
   @spec me(%Crew.Scope{}) :: String.t()
   @expose allow: :any_authenticated, timeout: 60_000

@@ -44,6 +44,10 @@ defmodule Sheet do
   @expose allow: :anyone, response_type: :none
   def rate(review), do: save("stars", review.stars, 0)
 
+  @spec plan(%{due: Date.t()}) :: :ok
+  @expose allow: :anyone, response_type: :none
+  def plan(task), do: save("day", task.due.day, 0)
+
   @spec staff(boolean()) :: map() | [map()]
   @expose allow: :anyone, after_execute: {__MODULE__, :mask}
   def staff(as_list), do: if(as_list, do: [%{name: "Ada", salary: 9}], else: %{name: "Ada", salary: 9})

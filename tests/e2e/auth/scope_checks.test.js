@@ -76,6 +76,26 @@ before(async () => {
 afterEach(() => opened.splice(0).forEach((client) => client.close()));
 after(() => run?.stop());
 
+for (const [caller, params] of [
+  ["with a session", ""],
+  ["without a session", "&shape=no_session"],
+])
+  it(`the application's caller ${caller} loses a role at once, also for a callback (F-8653)`, async () => {
+    for (const gateway of [single, workers]) {
+      const session = { ...newSession(`user${++users}`), params };
+      const client = await open(gateway, "websocket", session);
+      const calls = [["refund"], ...[{ size: "large" }, { size: "small" }, {}].map((args) => ["judged_refund", args])];
+      const refund = async () => {
+        const answers = [];
+        for (const [name, args = {}] of calls) answers.push(await client.call(`crew/${name}`, args));
+        return answers.map((answer) => answer.code ?? answer);
+      };
+      assert.deepEqual(await refund(), ["refunded", "refunded", "refunded", "refunded"]);
+      await put(session, ":demoted");
+      assert.deepEqual(await refund(), ["permission_denied", "permission_denied", "refunded", "refunded"]);
+    }
+  });
+
 it("F-5410: a session's end, a ban and a deletion end that user's calls and streams, and nobody else's", async () => {
   const ends = [
     // Nothing is broadcast, as for an expiry, or a logout whose broadcast is lost.

@@ -107,10 +107,31 @@ it("a none call that does not fit its @spec is refused (E-8651)", { timeout: 600
   await eventually(async () => (await call("read", { cell: "stars" })).result === 5, "the review is stored");
 });
 
+it("so is one with a date that only its node can judge (E-8651)", { timeout: 60000 }, async (t) => {
+  const call = await openReady(t);
+  const refused = await call("plan", { task: { due: "2026-02-30" } });
+  assert.deepEqual(
+    [refused.status, refused.code, Object.keys(refused.details ?? {})],
+    ["error", "invalid_argument", ["task", "task.due"]],
+  );
+  assert.deepEqual(await call("plan", { task: { due: "2026-02-28" } }), { status: "ok" });
+  await eventually(async () => (await call("read", { cell: "day" })).result === 28, "the task is stored");
+});
+
 it("a bare :error, and a result whose after hook fails, are errors (F-8651, E-8652)", { timeout: 60000 }, async (t) => {
   const call = await openReady(t);
   assert.equal((await call("read", { cell: "empty" })).code, "internal");
   assert.deepEqual((await call("staff", { as_list: false })).result, { name: "Ada" });
   const unmasked = await call("staff", { as_list: true });
   assert.deepEqual([unmasked.code, unmasked.result], ["internal", null]);
+});
+
+it("without a node, only a none call of plain types is accepted (E-8651)", { timeout: 60000 }, async (t) => {
+  const call = await openReady(t);
+  await node.kill();
+  await eventually(async () => !(await call("row", { ms: 0 })).success, "the node is gone");
+  const unchecked = await call("rate", { review: { stars: 9 } });
+  assert.deepEqual([unchecked.success, unchecked.can_retry], [false, true]);
+  assert.equal((await call("note", { text: 1 })).code, "invalid_argument");
+  assert.deepEqual(await call("note", { text: "kept" }), { status: "ok" });
 });

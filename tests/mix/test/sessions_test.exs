@@ -42,4 +42,18 @@ defmodule SessionsTest do
     check!(folder, "none", [Rooms])
     assert_raise Mix.Error, ~r/Add roles.1 to Rooms.Scope/, fn -> check!(folder, "application", [Rooms]) end
   end
+
+  test "F-5420: so does one whose callback reads user_roles", %{tmp_dir: folder} do
+    source = """
+    defmodule ByRole, do: def(may?(request), do: request.user_roles != nil)
+    defmodule ByOwner, do: def(may?(request), do: request.user_id != nil)
+    """
+
+    for {module, beam} <- Code.compile_string(source), do: File.write!("#{folder}/#{module}.beam", beam)
+    Code.prepend_path(folder)
+    on_exit(fn -> Code.delete_path(folder) end)
+    judged = &module([scope: {&1, :for_caller}], Macro.escape({:callback, {&2, :may?, []}}))
+    check!(folder, "application", [judged.(Staff, ByRole), judged.(Rooms.Scope, ByOwner)])
+    assert_raise Mix.Error, ~r/Add roles.1/, fn -> check!(folder, "application", [judged.(Rooms.Scope, ByRole)]) end
+  end
 end

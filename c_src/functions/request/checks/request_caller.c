@@ -55,19 +55,23 @@ struct slice caller_session_token(const struct request *r)
     return session_token_of(last);
 }
 
+void caller_put_roles(struct buf *out, const char *key, const struct session *who)
+{
+    pair_key(out, key);
+    term_put_list(out, who->roles_count);
+    for (uint32_t i = 0; i < who->roles_count; i++)
+        term_put_binary(out, who->roles[i]);
+    if (who->roles_count)
+        term_put_nil(out);
+}
+
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who)
 {
     const struct slice token = session_token_of(who->assigns);
     if (token.len)
         pair_binary(out, "session", token);
-    if (o->request_info & INFO_ROLES) {
-        pair_key(out, "roles");
-        term_put_list(out, who->roles_count);
-        for (uint32_t i = 0; i < who->roles_count; i++)
-            term_put_binary(out, who->roles[i]);
-        if (who->roles_count)
-            term_put_nil(out);
-    }
+    if (o->request_info & INFO_ROLES)
+        caller_put_roles(out, "roles", who);
     if (o->request_info & INFO_ASSIGNS) {
         pair_key(out, "assigns");
         if (who->assigns.len)

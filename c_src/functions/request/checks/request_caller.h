@@ -14,6 +14,17 @@ static inline uint32_t caller_key_count(const struct gateway_options *o, const s
            !!(o->request_info & INFO_IP_ADDRESS) + (o->set.claims_count > 0 ? 1U : 0U) + has_token;
 }
 
+/* Returns whether an exposed function's wrapper must confirm that the caller still has its roles. The application can
+ * tell that only for a login of its own: a token's roles, such as MCP's scopes, need not be the user's (F-8653). */
+static inline bool caller_roles_need_check(const struct fun_config *fc, const struct session *who)
+{
+    const bool may_read_roles = fc->exposure != NOT_EXPOSED && (fc->roles_count > 0 || fc->permission_callback.present);
+    return may_read_roles && who->roles_count > 0 &&
+           (who->is_from_application || session_token_of(who->assigns).len > 0);
+}
+
+/* Appends one map entry, whose value is the list of the caller's roles. */
+void caller_put_roles(struct buf *out, const char *key, const struct session *who);
 /* Appends the map entries that describe the caller. Their number is caller_key_count(). */
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
 /* Returns the caller's session token, or an empty slice. It can be found even after the client has left. */

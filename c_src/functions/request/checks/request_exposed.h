@@ -25,16 +25,24 @@ static inline bool exposed_refuses_arguments(const struct fun_config *fc)
     return fc->args_count == 0 && fc->exposure != NOT_EXPOSED;
 }
 
+/* Returns whether the FunConfig still calls a wrapper of @expose. A hook may have put another function in its place. */
+static inline bool exposed_calls_wrapper(const struct fun_config *fc)
+{
+    return fc->exposure != NOT_EXPOSED && slice_begins(fc->mfa.function, SLICE_LIT("exposed_"));
+}
+
+/* Returns whether the acknowledgement is all that the client will hear. */
+static inline bool exposed_is_only_acknowledged(const struct request *r)
+{
+    return r->fc->response_type == RESPONSE_NONE || (r->fc->response_type == RESPONSE_ASYNC && r->may_detach);
+}
+
 /* Returns whether a request with wrong arguments is still sent to the node, so that the @expose wrapper there can name
  * every wrong field, including nested ones. That is of use only if the client waits for the answer (F-221). */
 static inline bool exposed_leaves_refusal_to_node(const struct request *r)
 {
-    const bool calls_wrapper =
-        r->fc->exposure != NOT_EXPOSED && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_"));
     const bool sends_paths = is_on(r->gw->o.set.typed_errors);
-    const bool is_only_acknowledged =
-        r->fc->response_type == RESPONSE_NONE || (r->fc->response_type == RESPONSE_ASYNC && r->may_detach);
-    return calls_wrapper && sends_paths && !is_only_acknowledged;
+    return exposed_calls_wrapper(r->fc) && sends_paths && !exposed_is_only_acknowledged(r);
 }
 
 /* Returns whether the arguments are built with args_build_for_wrapper(), which passes wrong ones on to the wrapper.

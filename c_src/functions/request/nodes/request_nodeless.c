@@ -83,8 +83,7 @@ bool nodeless_wait(struct request *r)
     return park(r, AWAITS_ANY_NODE, "none of its nodes is in service; it is dropped after 30 s");
 }
 
-/* Returns the first candidate that is in service and offers the call's FunConfig, or an empty slice. */
-static struct slice first_usable_node(const struct request *r)
+struct slice nodeless_usable_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_coming = false;
@@ -98,7 +97,7 @@ static struct slice first_usable_node(const struct request *r)
 
 static bool has_usable_node(const struct request *r)
 {
-    return first_usable_node(r).len > 0;
+    return nodeless_usable_node(r).len > 0;
 }
 
 void nodeless_note_link_wait(struct request *r)
@@ -161,7 +160,7 @@ bool nodeless_would_wait(const struct request *r)
 
 struct slice nodeless_ready_node(const struct request *r)
 {
-    const struct slice node = first_usable_node(r);
+    const struct slice node = nodeless_usable_node(r);
     return node.len && !boots(r, node) ? node : SLICE_NONE;
 }
 
@@ -169,12 +168,25 @@ static bool may_take_calls(const struct request *r, struct slice node)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_up = call->node_up(call->ctx, node); /* Asking has the node dialled. */
-    const struct node_state state = call_node_state(call, node);
-    return is_up || state.is_connected ? breaker_allows(r->gw->breakers, node) : state.is_dialled;
+    return (is_up || call_node_state(call, node).is_connected) && breaker_allows(r->gw->breakers, node);
+}
+
+bool nodeless_has_coming_node(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool is_coming = false;
+    for (uint8_t i = 0; i < r->route.count && !is_coming; i++) {
+        const struct slice node = call_node_name(r, i);
+        if (!call->node_up(call->ctx, node))
+            is_coming = call_node_state(call, node).is_dialled || call_node_state(call, node).is_connected;
+        else if (choice_is_in_doubt(r))
+            (void)choice_allows(r, node, &is_coming);
+    }
+    return is_coming;
 }
 
 /* A caller by HTTP or MCP hears the refusal in place of the acknowledgement anyway. */
-bool nodeless_is_hopeless(const struct request *r)
+bool nodeless_would_fail(const struct request *r)
 {
     bool would_be_told = r->fc->response_type == RESPONSE_ASYNC && !line_of(r) && !r->waiting->withholds_ack;
     if (!would_be_told || r->fc->is_native || call_has_round_left(r))

@@ -43,9 +43,14 @@ bool nodeless_lacks_room(const struct request *r);
 bool nodeless_would_wait(const struct request *r);
 /* Returns the node that would get the call now, or an empty slice if the call would have to wait for one. */
 struct slice nodeless_ready_node(const struct request *r);
-/* Returns whether an async call that is not acknowledged yet would be refused right after that, since no node can take
- * it. A client that leaves at the acknowledgement would miss the refusal. */
-bool nodeless_is_hopeless(const struct request *r);
+/* Returns the first candidate that is in service and offers the call's FunConfig, or an empty slice. It may still be
+ * booting. */
+struct slice nodeless_usable_node(const struct request *r);
+/* Returns whether one of the call's nodes is being connected, or has yet to say what it offers. */
+bool nodeless_has_coming_node(const struct request *r);
+/* Returns whether an async call that is not acknowledged yet could be refused right after that, since no node can take
+ * it now. */
+bool nodeless_would_fail(const struct request *r);
 /* Returns whether the function of an acknowledged async or none call has meanwhile been redefined as a stream. The call
  * can then no longer be run. */
 bool nodeless_has_become_stream(const struct request *r);

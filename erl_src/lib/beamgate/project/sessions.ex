@@ -27,9 +27,8 @@ defmodule Beamgate.Project.Sessions do
           "user is banned or deleted. Add scope: to `use Beamgate.Service`, or write scope: nil to accept this"
 
       builder != nil and Enum.any?(functions, &needs_role?(&1.fields)) and not has_roles?(builder) ->
-        "#{place} allows a role, and an open socket would keep a role that its user has lost. Add roles/1 to " <>
-          "#{inspect(builder)}, as in: def roles(scope), do: scope.user.roles. It is asked only for callers " <>
-          "that have a session"
+        "#{place} depends on roles, and an open socket would keep a role that its user has lost. Add roles/1 to " <>
+          "#{inspect(builder)}, as in: def roles(scope), do: scope.user.roles"
 
       true ->
         nil
@@ -40,6 +39,15 @@ defmodule Beamgate.Project.Sessions do
   defp needs_user?(fields), do: fields.beamgate_expose == :restricted and fields[:check_permission] != {:role, []}
 
   @spec needs_role?(map()) :: boolean()
+  defp needs_role?(%{permission_callback: {module, _, _}}) do
+    with {_, beam, _} <- :code.get_object_code(module),
+         {:ok, {_, [atoms: atoms]}} <- :beam_lib.chunks(beam, [:atoms]) do
+      List.keymember?(atoms, :user_roles, 1)
+    else
+      _ -> false
+    end
+  end
+
   defp needs_role?(fields), do: match?({:role, [_ | _]}, fields[:check_permission])
 
   @spec has_roles?(module()) :: boolean()

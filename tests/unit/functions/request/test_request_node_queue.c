@@ -123,10 +123,20 @@ static void an_async_call_that_no_node_can_take_is_refused_before_its_acknowledg
 
     world.coming = "a@h";
     set_state('a', (struct node_state){NODE_RANK_AWAY, .is_dialled = true});
-    assert_true(is_acknowledged(2));
+    assert_false(is_acknowledged(2));
+    assert_int_equal(refusals(), 1);
+    world.coming = NULL;
+    is_down('a');
+    gateway_links_changed(world.gw);
+    assert_int_equal(refusals(), 2);
+    assert_int_equal(lost(), 0);
+
+    world.coming = "a@h";
+    set_state('a', (struct node_state){NODE_RANK_AWAY, .is_dialled = true});
+    assert_false(is_acknowledged(3));
     has_started('a');
     pass_ms(LOOK_MS);
-    running_are("2");
+    running_are("3");
 }
 
 static void adjust_with_breaker(struct gateway_options *o)

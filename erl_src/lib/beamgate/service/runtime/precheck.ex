@@ -1,6 +1,7 @@
 defmodule Beamgate.Service.Runtime.Precheck do
   @moduledoc false
-  # Converts a call's arguments for its permission callback, which the gateway asks before the wrapper runs (F-207).
+  # Converts a call's arguments before the wrapper runs: for its permission callback (F-207), and for a gateway that is
+  # about to acknowledge it (E-8651).
 
   alias Beamgate.Service.Runtime.{Cast, Supporter}
 
@@ -13,6 +14,49 @@ defmodule Beamgate.Service.Runtime.Precheck do
     sent = Map.get(request, :args) || %{}
     has_string_keys?(sent) and ask(request, sent, look_up(module, wrapper), callback)
   end
+
+  @doc "Tells whether the wrapper would take these arguments, the last of which is `request_info`."
+  @spec fits?(module(), atom(), tuple()) :: true | {:"$invalid_argument", String.t(), map()}
+  def fits?(module, wrapper, arguments) do
+    {_, rules} = look_up(module, wrapper)
+
+    case Cast.arguments(rules, arguments |> Tuple.to_list() |> Enum.drop(-1)) do
+      {:ok, _} -> true
+      {:error, refusal} -> invalid(refusal)
+    end
+  end
+
+  @doc """
+  Tells whether a callback's verdict holds for a caller who has the roles `present` by now. It is asked again only if
+  the gateway has shown it a role that is lost (F-8653). `values` are the converted arguments.
+  """
+  @spec still_allowed?(module(), atom(), [term()], request_info :: map(), present :: [String.t()]) :: boolean()
+  def still_allowed?(module, wrapper, values, info, present) do
+    Enum.all?(info.roles_to_check, &(&1 in present)) or ask_again(module, wrapper, values, info, present) == true
+  end
+
+  @spec ask_again(module(), atom(), [term()], map(), [String.t()]) :: term()
+  defp ask_again(module, wrapper, values, info, present) do
+    {%{fields: %{permission_callback: {judge, function, args}} = fields} = exposed, rules} = look_up(module, wrapper)
+    given = for {{name, _}, value} <- Enum.zip(rules, values), value != Cast.absent(), do: {name, value}
+
+    request = %{
+      __struct__: PhoenixGenApi.Structs.Request,
+      service: "#{module.__exposed__(:description).name}",
+      request_type: fields.request_type,
+      version: fields[:version],
+      request_id: info[:request_id],
+      device_id: info[:device_id],
+      user_id: info[:user_id],
+      user_roles: if(present != [], do: present),
+      args: Enum.into(given, exposed.constant_defaults)
+    }
+
+    apply(judge, function, [request | args])
+  end
+
+  @spec invalid(map()) :: {:"$invalid_argument", String.t(), map()}
+  defp invalid(%{message: message, details: details}), do: {:"$invalid_argument", message, details}
 
   # A hook can give the arguments other keys. The gateway would find those, while they would seem omitted here.
   @spec has_string_keys?(term()) :: boolean()
@@ -29,8 +73,8 @@ defmodule Beamgate.Service.Runtime.Precheck do
         converted = Enum.into(Enum.zip(names, values), defaults)
         apply(judge, function, [%{request | args: converted} | args])
 
-      {:error, %{message: message, details: details}} ->
-        {:"$invalid_argument", message, details}
+      {:error, refusal} ->
+        invalid(refusal)
     end
   end
 
