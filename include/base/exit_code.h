@@ -1,4 +1,4 @@
-/* exit_code.h: the exit codes of the program, which rel/beamgate.1 and docs/cli.md list. */
+/* exit_code.h: the exit codes of the program, which rel/beamgate.1 lists. */
 #ifndef BEAMGATE_EXIT_CODE_H
 #define BEAMGATE_EXIT_CODE_H
 

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
 # the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
-# Every metric must have a row in docs/metrics.md; the counters of limits have theirs in docs/limits-reference.md.
+# Every metric must have a row in docs/internals/counters.md, docs/metrics.md or docs/limits-reference.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
 # pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
@@ -26,8 +26,8 @@ for n in $(missing "$cited" "$entries"); do
     bad=1
 done
 for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/base/metrics.h); do
-    grep -q "^|.*\`$m\`" docs/metrics.md docs/limits-reference.md && continue
-    echo "the metric $m has no row in docs/metrics.md"
+    grep -q "^|.*\`$m\`" docs/internals/counters.md docs/metrics.md docs/limits-reference.md && continue
+    echo "the metric $m has no row in docs/internals/counters.md"
     bad=1
 done
 promises=$(mktemp)

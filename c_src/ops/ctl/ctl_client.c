@@ -30,7 +30,7 @@
 
 enum { LINE_MAX_BYTES = 64 * 1024 * 1024, READ_CHUNK = 64 * 1024, WIDTH_MAX = 10000 };
 
-/* docs/cli.md and rel/beamgate-ctl.1 list them. */
+/* rel/beamgate-ctl.1 lists them. */
 enum ctl_exit {
     CTL_EXIT_OK = 0,
     CTL_EXIT_REFUSED = 1,     /* the gateway said no, or the answer is an error */
