@@ -21,6 +21,7 @@ const BACKGROUND = {
   "docs/compatibility.md": ["spec/differences.md"],
   "docs/install.md": ["systems.md"],
   "docs/metrics.md": ["counters.md"],
+  "docs/monitoring.md": ["health-checks.md"],
   "docs/limits-reference.md": ["spec/operating.md#fixed-limits"],
   "docs/services.md": ["spec/operating.md#acknowledged-calls", "spec/operating.md#when-a-key-moves"],
   "docs/cli.md": ["diagnostics.md"],
