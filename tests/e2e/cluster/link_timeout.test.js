@@ -28,6 +28,9 @@ rename = &:erlang.binary_to_term(String.replace(:erlang.term_to_binary(&1), "lin
 serve = fn -> receive do: (request -> send(rex, rename.(request))) end
 Process.register(spawn(fn -> Stream.run(Stream.repeatedly(serve)) end), :rex)`;
 
+// A gateway replaces a link that a node still holds under its name only after it has had links for 30 s (D-2901).
+const untilNameIsOwned = () => sleep(30000);
+
 // Each gives a node, and the configuration of its gateway.
 const LINKS = {
   plain: async (run) => [await run.beam("svc"), settings("svc@127.0.0.1")],
@@ -115,6 +118,7 @@ describe("links", { concurrency: true }, () => {
   for (const link of Object.keys(LINKS))
     it(`a frozen gateway stalls a node for less than 10 s, and comes back: ${link} (D-27)`, async (t) => {
       const { svc, gateway } = await start(t, link);
+      if (link === "not on Linux") await untilNameIsOwned();
       await gateway.freeze();
       const longest = await broadcast(svc, 2000).finally(() => gateway.thaw());
       assert.ok(Number(longest) > 2000 && Number(longest) < 10000, `the longest broadcast: ${longest}`);
@@ -250,6 +254,7 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1], endpoint: App.En
       for (const socket of pairs.flat()) socket.destroy();
     });
     const gateway = await run.gateway(settings(`svc@127.0.0.1:${proxy.address().port}`));
+    await untilNameIsOwned();
     const from = gateway.lines.length;
     open = false;
     pairs[0][0].destroy(); // the node's half stays

@@ -206,8 +206,10 @@ it("lets no old permission outlast a deploy in which an old node has restarted",
   await serves(2);
   await Promise.all(named(/alone|member/).map(({ name }) => startGateway(name)));
   await serves(2, /alone|member/);
+  // The killed node's version is shown for as long as its offer counts, which is a few seconds (S-201, S-204).
   for (const { node } of named(ALL)) {
     const pushed = `:rpc.call(:"${node}", PhoenixGenApi.ConfigReceiver, :get_all_pushed_services, [])`;
-    assert.equal(await shops.shop1.run(`Enum.uniq(Map.values(${pushed}))`), '["2.0.0"]', node);
+    const versions = () => shops.shop1.run(`Enum.uniq(Map.values(${pushed}))`);
+    await eventually(async () => (await versions()) === '["2.0.0"]', `${node} shows only the new version`);
   }
 });

@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { BINARY, Run, ctl, sleep } = require("../harness");
+const { BINARY, Run, ctl, eventually, sleep } = require("../harness");
 const carts = require("../support/carts");
 const rig = require("../support/offering");
 const { RELEASE } = require("../support/releases");
@@ -14,6 +14,15 @@ const { byHttp } = require("../support/two_releases");
 const rows = carts.ROWS;
 let run, a, b, c, put;
 const homes = (gateway, type = "get") => carts.homes(byHttp(gateway, false), type);
+
+// A gateway is not ready until its first dial of a frozen node has failed (N-8950), but it takes calls before that.
+async function startDialling(name, options) {
+  const gateway = await rig.startGateway(run, name, { ...options, wait: false });
+  await gateway.waitLine(/listening for clients/);
+  const isDialling = async () => /still connecting to nodes/.test((await gateway.get("/ready")).body);
+  await eventually(isDialling, "only the frozen node is missing");
+  return gateway;
+}
 
 before(async () => {
   run = await Run.start();
@@ -28,7 +37,7 @@ after(() => run?.stop());
 for (const [name, more] of Object.entries({ alone: "", workers: "workers: 2" }))
   it(`waits for a node whose handshake is slow: ${name}`, async () => {
     await a.freeze();
-    const gateway = await rig.startGateway(run, name, { rows, more });
+    const gateway = await startDialling(name, { rows, more });
     const got = homes(gateway);
     await sleep(500);
     a.thaw();
@@ -58,7 +67,7 @@ it("waits for the pushers that its snapshot names", async () => {
   for (const slow of [a, b, c]) {
     await gateway.stop();
     await slow.freeze();
-    gateway = await rig.startGateway(run, "restored");
+    gateway = await startDialling("restored");
     const got = homes(gateway);
     await sleep(500);
     slow.thaw();

@@ -16,6 +16,7 @@ const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const SHARED_MS = 100;
 let run, svc, a, b, c;
 
+// The application exists only for the findings about its node. Without `paths`, all sockets would wait for it (H-057).
 async function start(name, { fleet = "fleet: shop", push = "", node = "", svcName = "svc", ...options } = {}) {
   const adminPort = await freePort();
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
@@ -24,7 +25,7 @@ admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
 http_api: {path: /api}
-applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint, paths: [/live]}]
 security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
@@ -528,8 +529,9 @@ describe("gateways beside a fleet", () => {
   it("takes from a snapshot of the last release only what the fleet lacks", { skip: RELEASE.skip }, async () => {
     const [a, b] = await startFleet("joined");
     const old = await start("joins", { fleet: "", binary: RELEASE.program });
-    await push(a, "both", 3, CLOSED);
+    // Of one node's two pushes the later holds (W-2652), so the outdated one comes first.
     for (const service of ["both", "only"]) await push(old, service, 2);
+    await push(a, "both", 3, CLOSED);
     await old.stop();
     const joined = await member("joins", "joined");
     assert.equal(await statusOf(joined, "both/f1"), 403);
