@@ -310,7 +310,7 @@ static void a_value_is_the_same_however_its_json_spells_it(void **state)
 }
 
 /* E-071 */
-static void a_number_counts_by_its_value(void **state)
+static void a_number_or_uuid_counts_by_its_value(void **state)
 {
     (void)state;
     static const struct {
@@ -324,7 +324,11 @@ static void a_number_counts_by_its_value(void **state)
                 {"{\"k\":-0}", RATE_LIMITED},
                 {"{\"k\":9007199254740992}", RATE_ALLOWED},
                 {"{\"k\":9007199254740992.0}", RATE_LIMITED},
-                {"{\"k\":9007199254740993}", RATE_ALLOWED}};
+                {"{\"k\":9007199254740993}", RATE_ALLOWED},
+                {"{\"k\":\"0b5e1f3a-6c1d-4e0f-9a7b-2c4d6e8f0a1b\"}", RATE_ALLOWED},
+                {"{\"k\":\"0B5E1F3A-6c1d-4e0f-9a7b-2c4d6e8f0a1b\"}", RATE_LIMITED},
+                {"{\"k\":\"ada\"}", RATE_ALLOWED},
+                {"{\"k\":\"Ada\"}", RATE_ALLOWED}};
     set_global(&(struct rate_limit){EVERY, ARG("k"), 1, 1000, false}, 1);
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
         assert_int_equal(ask(100, &(struct rate_subject){.args = slice_str(rows[i].args)}), rows[i].verdict);
@@ -799,7 +803,7 @@ int main(void)
         T(a_limit_of_zero_refuses_always),
         T(each_key_counts_its_own_part_of_the_request),
         T(a_value_is_the_same_however_its_json_spells_it),
-        T(a_number_counts_by_its_value),
+        T(a_number_or_uuid_counts_by_its_value),
         T(a_request_counts_only_when_all_limits_let_it_pass),
         T(two_limits_over_the_same_value_do_not_share_a_counter),
         T(limits_of_functions_hold_for_their_function_only),
