@@ -65,6 +65,12 @@ it("a topic that guests could listen to must say who may join (N-8700)", () => {
     assertRefused(errorsOf([{ auth, channels: orders() }]));
 });
 
+it("no method may follow none (N-8700)", () => {
+  const refusal = /^5: sockets.0..auth.0.: .*Move .type: none. to the end/;
+  assertRefused(errorsOf([{ auth: `${NONE}, ${token("user")}` }]), refusal);
+  assertRefused(errorsOf([{ auth: `${token("user")}, ${NONE}` }]));
+});
+
 it("keys that sign for many applications need an audience (N-8701)", () => {
   const { publicKey } = crypto.generateKeyPairSync("ec", { namedCurve: "P-256" });
   const [pem, set] = [`${run.dir}/key.pem`, `${run.dir}/keys.json`];
