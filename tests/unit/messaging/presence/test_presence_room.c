@@ -314,13 +314,12 @@ static void after_a_node_that_hangs_the_next_is_asked(void **state)
     assert_slice_is(w.call.node, "a@h");
     answer(CALL_TIMEOUT);
     turns(9);
-    sees_everybody(first);
-    assert_int_equal(first->plain, 1);
-    const struct client *second = enter(1);
+    assert_int_equal(first->states, 1);
+    assert_int_equal(first->sees[0], 0);
     settle();
     assert_slice_is(w.call.node, "b@h");
-    sees_everybody(second);
-    assert_int_equal(second->plain, 0);
+    sees_everybody(first);
+    assert_int_equal(first->plain, 0);
 }
 
 /* T-8700: its presences may come through a third gateway before it is known itself. */
@@ -368,9 +367,12 @@ static void something_happens(unsigned *seed)
 /* T-059 */
 static void whatever_happens_all_see_the_same_in_the_end(void **state)
 {
-    (void)state;
     for (unsigned run = 0, seed = 1; run < 200; run++) {
-        w.settings.fetch = run % 4 ? TOGGLE_ON : TOGGLE_OFF;
+        if (run == 150) { /* The option changes only with a restart. */
+            teardown(state);
+            setup(state);
+            w.settings.fetch = TOGGLE_OFF;
+        }
         for (int i = 0; i < 50; i++)
             something_happens(&seed);
         settle();
