@@ -37,6 +37,23 @@ static bool in_list(const struct socket_config *config, const struct origin *o)
     return false;
 }
 
+/* Tells whether a stranger's page could have this Origin and a matching Host, by pointing its own name at the gateway
+ * (DNS rebinding). With https, the browser would find no certificate for that name here. */
+static bool may_be_rebound(const struct origin *o)
+{
+    static const struct origin local = {.host = {".localhost", sizeof(".localhost") - 1}};
+    struct ip_address address;
+    const bool is_domain = memchr(o->host.ptr, '.', o->host.len) && ip_parse(o->host, &address) != BG_OK;
+    return is_domain && !origin_matches(o, &local) && !slice_eq_nocase(o->scheme, SLICE_LIT("https"));
+}
+
+/* Such a page has no token, and an application checks the Origin itself. */
+static bool admits_strangers(const struct socket_config *config)
+{
+    return config->auth_count == 0 || socket_config_believes_users(config) || socket_has_auth(config, AUTH_NONE) ||
+           socket_has_auth(config, AUTH_REMOTE);
+}
+
 static bool origin_fits(const struct socket_config *config, const struct http_head *h, bool tls, const struct origin *o)
 {
     struct origin host;
@@ -118,10 +135,16 @@ int edge_origin_check(const struct socket_config *config, const struct http_head
     }
     if (config->origin_check == ORIGIN_FUNCTION)
         return BG_EMORE;
-    if (origin_fits(config, h, tls, &o))
-        return BG_OK;
-    refuse_unlike(config, h, tls, m, *origin);
-    return BG_EINVAL;
+    if (!origin_fits(config, h, tls, &o)) {
+        refuse_unlike(config, h, tls, m, *origin);
+        return BG_EINVAL;
+    }
+    if (config->origin_check == ORIGIN_SAME_HOST && !config->host && admits_strangers(config) && may_be_rebound(&o)) {
+        edge_origin_refused(config, m, *origin,
+                            "anybody can point a domain here: name yours in listen.host or sockets[].origins");
+        return BG_EINVAL;
+    }
+    return BG_OK;
 }
 
 /* --- where a token may be ------------------------------------------------------------------------------------------- */

@@ -147,6 +147,23 @@ it("the admin port without a token gives a foreign host name only probes and met
   }
 });
 
+it("a socket that needs no token refuses a domain that a stranger may have pointed here (P-009)", async () => {
+  const statusFor = (gateway, origin, more = {}) => {
+    const headers = { host: new URL(origin).host, ...more };
+    return Conn.open(gateway, "user_id=u1&vsn=2.0.0", { origin, headers }).then(
+      (conn) => conn.close().then(() => 101),
+      (error) => error.status,
+    );
+  };
+  for (const origin of ["http://other.test", "http://localhost.other.test:4000", "http://127.0.0.1.other.test"])
+    assert.equal(await statusFor(topics, origin), 403, origin);
+  await topics.waitLine(/Origin is not allowed.*listen.host/);
+  for (const host of ["localhost:4000", "app.localhost", "gateway", "192.168.1.5:4000", "[::1]"])
+    assert.equal(await statusFor(topics, `http://${host}`), 101, host);
+  assert.equal(await statusFor(topics, "https://shop.test"), 101);
+  assert.equal(await statusFor(logins, "http://shop.test", { authorization: `Bearer ${jwt(claims())}` }), 101);
+});
+
 describe("a large broadcast (B-8700)", () => {
   const ofBytes = (bytes) => `%{rows: String.duplicate("x", ${bytes})}`;
 
@@ -258,18 +275,20 @@ describe("presence", () => {
     await topics.waitLine(/fetch.2 has returned a key that nobody is tracked under/);
   });
 
-  it("keeps a node's metas back while fetch/2 fails, and corrects the list afterwards (T-8700)", async () => {
-    await svc.run(":persistent_term.put(:fetch_fails, true)");
-    await track("private:2", "invisible", '%{ip: "10.1.2.4"}');
+  it("shows nobody new while fetch/2 fails, and corrects the list by itself (T-8700)", async () => {
     await track("private:2", "nina", '%{ip: "10.1.2.3", device: "phone"}');
     const ann = await enter("ann", "private:2");
-    await shows(ann, { ann: OWN, invisible: [{}], nina: [{}] });
-    await svc.run(":persistent_term.put(:fetch_fails, false)");
+    await shows(ann, { ann: OWN, nina: [{ device: "phone" }] });
+    await svc.run(":persistent_term.put(:fetch_fails, true)");
+    await track("private:2", "invisible", '%{ip: "10.1.2.4"}');
+    await enter("invisible", "private:2");
     const bob = await enter("bob", "private:2");
+    await shows(bob, { ann: OWN, nina: [{}] });
+    await svc.run(":persistent_term.put(:fetch_fails, false)");
     const all = { ann: OWN, bob: OWN, nina: [{ device: "phone" }] };
-    await shows(bob, all);
-    await eventually(() => assert.deepEqual(ann.list(), all) ?? true, "the earlier client sees the same");
-    assert.doesNotMatch(ann.heard() + bob.heard(), /10\.1\.2/);
+    for (const client of [ann, bob])
+      await eventually(() => assert.deepEqual(client.list(), all) ?? true, "all see the same");
+    assert.doesNotMatch(ann.heard() + bob.heard(), /10\.1\.2|invisible/);
   });
 });
 
