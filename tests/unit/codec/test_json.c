@@ -675,7 +675,11 @@ static void drawn_floats_have_their_shortest_digits(void **state)
         /* Short decimals as people type them, and quotients of those, from 1e-22 to 1e18. */
         const uint64_t digits = 1 + unit_random() % (UINT64_C(1) << (1 + unit_random() % 53));
         snprintf(text, sizeof(text), "%" PRIu64 "e%d", digits, (int)(unit_random() % 25) - 22);
-        const double v = strtod(text, NULL) / (i % 2 ? 1 : 3 + i % 1000);
+        double v = strtod(text, NULL) / (i % 2 ? 1 : 3 + i % 1000);
+        /* Each fifth has any exponent. It is odd, since a power of two may have a shorter text than the nearest. */
+        const uint64_t bits = unit_random() % UINT64_C(0x7ff0000000000000) | 1;
+        if (i % 5 == 0)
+            memcpy(&v, &bits, sizeof(v));
         int precision = 0;
         do
             snprintf(text, sizeof(text), "%.*e", precision++, v);
@@ -688,6 +692,19 @@ static void drawn_floats_have_their_shortest_digits(void **state)
         assert_true(json_number_double(buf_slice(&b)) == v);
     }
     buf_fini(&b);
+}
+
+static void a_float_needs_no_more_room_than_its_text(void **state)
+{
+    (void)state;
+    const char *text = "-1.2345678901234568e-300";
+    for (size_t limit = strlen(text) - 1; limit <= strlen(text); limit++) {
+        struct buf b;
+        buf_init(&b, limit);
+        json_put_float(&b, strtod(text, NULL));
+        assert_int_equal(buf_ok(&b), limit == strlen(text));
+        buf_fini(&b);
+    }
 }
 
 static void numbers_become_the_nearest_double(void **state)
@@ -772,6 +789,7 @@ int main(void)
         cmocka_unit_test(floats_are_written_as_erlang_writes_them),
         cmocka_unit_test(floats_are_written_as_a_real_node_wrote_them),
         cmocka_unit_test(drawn_floats_have_their_shortest_digits),
+        cmocka_unit_test(a_float_needs_no_more_room_than_its_text),
         cmocka_unit_test(numbers_become_the_nearest_double),
         cmocka_unit_test(utf8_prefix_ends_at_the_first_bad_byte),
     };
