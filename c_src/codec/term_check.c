@@ -20,6 +20,7 @@ enum {
     PID_NUMBERS = 4 + 4 + 4,        /* id, serial, creation */
     REF_CREATION = 4,
     FLOAT_TEXT = 31,
+    FLOAT_EXPONENT = 0x7ff0, /* in a double's first two bytes; infinity and NaN have all these bits */
     ATOM_CHARACTERS = 255
 };
 
@@ -280,7 +281,7 @@ static inline const uint8_t *easy_node(const uint8_t *p, const uint8_t *end, siz
 
 /* Most terms of any packet in one step: returns what follows a leaf that is entirely fine, or NULL when the term is
  * another or needs the closer look. */
-static inline const uint8_t *easy_leaf(const uint8_t *p, const uint8_t *end)
+__attribute__((always_inline)) static inline const uint8_t *easy_leaf(const uint8_t *p, const uint8_t *end)
 {
     size_t left = (size_t)(end - p), n;
     if (left < 2)
@@ -294,7 +295,7 @@ static inline const uint8_t *easy_leaf(const uint8_t *p, const uint8_t *end)
         n = p[1];
         return n + 3 <= left && p[2] <= 1 ? p + 3 + n : NULL;
     case TAG_NEW_FLOAT:
-        return left >= 9 && float_ok(p) ? p + 9 : NULL;
+        return left >= 9 && (get_be16(p + 1) & FLOAT_EXPONENT) != FLOAT_EXPONENT ? p + 9 : NULL;
     case TAG_NIL:
         return p + 1;
     case TAG_SMALL_ATOM_UTF8:
@@ -451,14 +452,28 @@ static const uint8_t *check_head(const uint8_t *p, const uint8_t *end, uint64_t 
     const uint8_t *next = easy_leaf(p, end);
     if (next || p == end || *p == TAG_NEW_FUN)
         return next;
+    next = term_open(p, end, children);
+    if (next)
+        return next;
     next = term_head(p, end, children);
     return next && content_ok(p, end) ? next : NULL;
+}
+
+/* Steps over the easy leaves that begin before `stop`, but not over a container's last term. Returns what follows. */
+static const uint8_t *skip_leaves(const uint8_t *p, const uint8_t *stop, const uint8_t *end, uint64_t *pending)
+{
+    uint64_t left = *pending;
+    for (const uint8_t *next; left > 1 && p < stop && (next = easy_leaf(p, end)) != NULL; left--)
+        p = next;
+    *pending = left;
+    return p;
 }
 
 /* What passes with fewer bytes behind it passes with more, so nothing is looked at twice. */
 bool term_check_more(struct term_progress *progress, struct slice so_far, size_t budget)
 {
     const uint8_t *start = (const uint8_t *)so_far.ptr, *end = (const uint8_t *)slice_end(so_far);
+    const uint8_t *stop = budget < so_far.len - progress->at ? start + progress->at + budget : end;
     uint64_t *pending = progress->pending;
     for (size_t from = progress->at; progress->at - from < budget && (progress->at == 0 || progress->depth > 0);) {
         uint64_t children = 0;
@@ -472,6 +487,8 @@ bool term_check_more(struct term_progress *progress, struct slice so_far, size_t
             pending[progress->depth++] = children;
         while (progress->depth > 0 && pending[progress->depth - 1] == 0)
             progress->depth--;
+        if (progress->depth > 0)
+            progress->at = (size_t)(skip_leaves(next, stop, end, &pending[progress->depth - 1]) - start);
     }
     return progress->at > 0 && progress->depth == 0;
 }

@@ -204,13 +204,21 @@ static bool has_struct_word(const uint8_t *p, const uint8_t *end)
     return false;
 }
 
+static bool are_marks_sorted(const struct decoder *d)
+{
+    for (uint32_t i = 1; i < d->mark_count; i++)
+        if (d->marks[i - 1].map >= d->marks[i].map)
+            return false;
+    return true;
+}
+
 /* A map is entered before the maps within it, but its __struct__ may come after them: hence the sort. */
 static int prepare_structs(struct decoder *d)
 {
     if (!has_struct_word(d->r.p, d->r.end))
         return BG_OK;
     int rc = find_structs(d);
-    if (rc == 0)
+    if (rc == 0 && !are_marks_sorted(d))
         qsort(d->marks, d->mark_count, sizeof(*d->marks), by_map);
     return rc;
 }
@@ -220,7 +228,9 @@ static int prepare_structs(struct decoder *d)
 static bool struct_module(struct decoder *d, uint32_t at, struct slice *module)
 {
     struct mark key = {.map = at}, *found;
-    if (d->mark_count == 0)
+    const bool is_after_last = d->mark_next == 0 || d->marks[d->mark_next - 1].map < at;
+    const bool is_before_next = d->mark_next == d->mark_count || at < d->marks[d->mark_next].map;
+    if (is_after_last && is_before_next)
         return false;
     if (d->mark_next < d->mark_count && d->marks[d->mark_next].map == at)
         found = &d->marks[d->mark_next];
@@ -259,8 +269,11 @@ static int put_int(struct decoder *d)
 
 static int put_float(struct decoder *d)
 {
+    enum { FLOAT_BYTES = 9 };
     double v;
-    if (term_read_float(&d->r, &v))
+    if (d->r.end - d->r.p >= FLOAT_BYTES && *d->r.p == TAG_NEW_FLOAT && term_float_value(d->r.p, &v))
+        d->r.p += FLOAT_BYTES;
+    else if (term_read_float(&d->r, &v))
         return fail(d, "a float that is not finite");
     json_put_float(d->out, v);
     return BG_OK;

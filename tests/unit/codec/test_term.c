@@ -144,6 +144,39 @@ static void every_prefix_of_a_term_is_refused(void **state)
     buf_fini(&b);
 }
 
+static void a_term_in_pieces_passes_only_as_the_whole_one_does(void **state)
+{
+    (void)state;
+    enum { ROUNDS = 5000 };
+    int passed = 0;
+    for (int round = 0; round < ROUNDS; round++) {
+        struct buf b = {0};
+        struct term_progress progress = {0};
+        size_t used = 0;
+        put_one_of_each(&b);
+        b.data[unit_random() % b.len] = (uint8_t)unit_random();
+        const bool passes = term_check(b.data, b.len, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK;
+        for (size_t n = 0; n < b.len; n += 1 + unit_random() % 40)
+            if (term_check_more(&progress, slice_make(b.data, n), unit_random() % 60))
+                assert_true(passes && used <= n);
+        assert_int_equal(term_check_more(&progress, buf_slice(&b), SIZE_MAX), passes);
+        assert_true(!passes || progress.at == used);
+        passed += passes;
+        buf_fini(&b);
+    }
+    assert_in_range(passed, ROUNDS / 20, ROUNDS - ROUNDS / 20);
+}
+
+static void a_float_that_is_not_finite_is_refused(void **state)
+{
+    (void)state;
+    for (unsigned high = 0; high <= UINT16_MAX; high++) {
+        const struct slice term = TERM(TAG_NEW_FLOAT, (uint8_t)(high >> 8), (uint8_t)high, 0, 0, 0, 0, 0, 0);
+        double v;
+        assert_int_equal(check(term, 10) == BG_OK, term_float_value((const uint8_t *)term.ptr, &v));
+    }
+}
+
 /* Pids and references have a short way of their own through the check; names that are not ASCII go the long one. */
 static void pids_and_references_are_checked_to_their_last_byte(void **state)
 {
@@ -530,6 +563,8 @@ int main(void)
         cmocka_unit_test(what_was_written_is_read_back),
         cmocka_unit_test(integers_take_the_smallest_encoding),
         cmocka_unit_test(every_prefix_of_a_term_is_refused),
+        cmocka_unit_test(a_term_in_pieces_passes_only_as_the_whole_one_does),
+        cmocka_unit_test(a_float_that_is_not_finite_is_refused),
         cmocka_unit_test(pids_and_references_are_checked_to_their_last_byte),
         cmocka_unit_test(usual_terms_are_read_as_all_others),
         cmocka_unit_test(old_encodings_of_other_nodes_are_read),

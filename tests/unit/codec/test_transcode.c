@@ -389,6 +389,48 @@ static void many_structs_take_no_more_than_memory(void **state)
     buf_fini(&want);
 }
 
+/* Writes maps inside each other around a date. Some are structs, whose key comes after their content. */
+static void put_drawn_maps(struct buf *term, struct buf *want, struct slice date)
+{
+    const unsigned depth = (unsigned)(unit_random() % 4), structs = (unsigned)unit_random();
+    for (unsigned i = 0; i < depth; i++) {
+        term_put_map(term, 1 + (structs >> i & 1));
+        term_put_atom(term, "in");
+        buf_puts(want, "{\"in\":");
+    }
+    term_put_raw(term, date);
+    buf_puts(want, "\"2024-01-02\"");
+    for (unsigned i = depth; i-- > 0;) {
+        if (structs >> i & 1) {
+            term_put_atom(term, "__struct__");
+            term_put_atom(term, "Elixir.Shop.Order");
+        }
+        buf_putc(want, '}');
+    }
+}
+
+static void structs_are_told_from_the_plain_maps_among_them(void **state)
+{
+    (void)state;
+    size_t len;
+    uint8_t *date = vector_hex(TERMS, "date", &len);
+    for (int round = 0; round < 1000; round++) {
+        struct buf term = {0}, want = {0};
+        const uint32_t count = 1 + (uint32_t)(unit_random() % 6);
+        term_put_list(&term, count);
+        for (uint32_t i = 0; i < count; i++) {
+            buf_putc(&want, i ? ',' : '[');
+            put_drawn_maps(&term, &want, slice_make(date + 1, len - 1));
+        }
+        term_put_nil(&term);
+        buf_add(&want, "]", sizeof("]"));
+        assert_decodes(buf_slice(&term), (const char *)want.data);
+        buf_fini(&term);
+        buf_fini(&want);
+    }
+    free(date);
+}
+
 /* E-2342 */
 static void nesting_and_size_of_results_are_bounded(void **state)
 {
@@ -529,6 +571,7 @@ int main(void)
         cmocka_unit_test(structs_are_known_wherever_their_key_stands),
         cmocka_unit_test(structs_of_an_application_are_not_opened),
         cmocka_unit_test(many_structs_take_no_more_than_memory),
+        cmocka_unit_test(structs_are_told_from_the_plain_maps_among_them),
         cmocka_unit_test(nesting_and_size_of_results_are_bounded),
     };
     return cmocka_run_group_tests_name("transcode", tests, NULL, NULL);
