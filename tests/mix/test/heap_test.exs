@@ -39,6 +39,24 @@ defmodule HeapTest do
     end
   end
 
+  test "F-7602: a function without fields has a large heap only for some calls after one that has needed it" do
+    {:ok, configs} = Blog.get_config()
+    %{mfa: {Blog, whole, []}} = Enum.find(configs, &(&1.request_type == "whole"))
+
+    starts_large? = fn items ->
+      Blog.prepare(fn -> {Process.info(self(), :heap_size), Enum.to_list(1..items)} end)
+      {{:heap_size, words}, _} = Task.await(Task.async(fn -> apply(Blog, whole, [%{}]) end), @wait_ms)
+      words > 10_000
+    end
+
+    for _ <- 1..40, do: starts_large?.(1)
+    refute starts_large?.(5000)
+    later = for _ <- 1..40, do: starts_large?.(1)
+    # A call that another test has killed still holds its slot.
+    assert Enum.count(later, & &1) in 16..32
+    refute Enum.any?(Enum.drop(later, 32))
+  end
+
   test "F-7601: a process with a heap limit keeps its heap, and a function may set a small limit" do
     limited = start_calls(20, max_heap_size: 10_000)
     assert large(limited) == 0
