@@ -14,7 +14,6 @@ sockets:
     user_id_param: user_id
     channels:
       - topic: "api:*"
-        in_order: false
         event: api
 
   # For clients that show a Phoenix.Token: the secret is that of the tests.
@@ -24,7 +23,7 @@ sockets:
         secret: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
         salt: user socket
         max_age_s: 1000000000
-    channels: [{topic: "api:*", event: api, in_order: false}]
+    channels: [{topic: "api:*", event: api}]
 
 services:
   - service: bench_service

@@ -17,7 +17,7 @@ const settings = (way) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", 
 listen: {address: 127.0.0.1, port: @PORT@}
 applications: [{nodes: [pooled1@127.0.0.1], endpoint: Shop.Endpoint, pages: true}]
 services: [{service: pooled, nodes: [pooled1@127.0.0.1], module: Shop, function: configs}]
-sockets: [{path: /calls, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
+sockets: [{path: /calls, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 http_api: {path: /api, socket: /calls}
 `;
 

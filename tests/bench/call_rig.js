@@ -35,13 +35,9 @@ function publish(head, rows) {
   fs.writeFileSync(page, blocks.join("\n\n"));
 }
 
-// Prints the row of a table of costs, and puts it in the place of that workload's row, if one of these pages has
-// it. The pages name their release once, so a figure of another release names its own.
+// Prints the row of a table of costs, and puts it in the place of that workload's row, if one of these pages has it.
 function publishCost(workload, ours, theirs, share) {
-  const [version] = /\d+\.\d+\.\d+/.exec(execFileSync(process.env.BEAMGATE, ["--version"]));
-  const isPagesRelease = fs.readFileSync(PAGES[0], "utf8").includes(`are from release ${version}`);
-  const figure = isPagesRelease ? ours : `${ours} (${version})`;
-  const start = `| ${workload} |`, row = `${start} ${figure} | ${theirs} | ${share.toFixed(2)} |`;
+  const start = `| ${workload} |`, row = `${start} ${ours} | ${theirs} | ${share.toFixed(2)} |`;
   console.log(`${row} at a load of ${Math.round(os.loadavg()[0])}`);
   const linesOf = (page) => fs.readFileSync(page, "utf8").split("\n");
   const page = PAGES.find((each) => linesOf(each).some((line) => line.startsWith(start)));

@@ -25,7 +25,7 @@ listen: {address: 127.0.0.1, port: @PORT@}
 discovery: {dns: [localhost]}
 applications: [{nodes: ["app*@*"], endpoint: Deployed.Endpoint, pages: true}]
 services: [{service: deployed, nodes: ["app*@*"], module: Deployed, function: configs}]
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 `;
   const { port } = await run.gateway(settings);
   return { calls: port, pages: port };

@@ -1,6 +1,7 @@
 // `make bench ONLY=gen_api`: beamgate beside the Elixir gateway of PhoenixGenApi, which runs as a production release
 // without busy waiting. Both take turns with the same load generator and the same service node. The argument is the
 // release's start script. It rewrites its tables in docs/performance.md, and that page's chart. ROUNDS=5
+// CASE=pattern chooses among the loads of calls, and then only prints their rounds.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -23,11 +24,23 @@ const LOADS = [
 ];
 const MAPS = ["64 busy clients, a result of 50 maps", ["--payload-template", "list_users"]];
 
+const together = ({ gateway, node }) => gateway.us_per_request + node.us_per_request;
+
+// A busy call is cheap because many share a turn and a write. So its cost moves with the calls that a second holds,
+// and with what else runs on the machine.
+function printRounds(what, rounds) {
+  console.log(`  ${what}: gateway + node in µs, calls a second, other processes in % of a core`);
+  const side = (report) => `${report.gateway.us_per_request.toFixed(1)} + ${report.node.us_per_request.toFixed(1)}, ` +
+    `${Math.round(report.per_second)}, ${Math.round(report.others_percent)}`;
+  for (const [ours, theirs] of rounds)
+    console.log(`    ${(together(ours) / together(theirs)).toFixed(3)}: ${side(ours)} against ${side(theirs)}`);
+}
+
 // Returns the CPU time for a call of each server's gateway and node, in whole microseconds. Sums and ratios are made
 // of these, so that the table and the chart agree.
-function callCosts(servers, service, args) {
-  const together = ({ gateway, node }) => gateway.us_per_request + node.us_per_request;
-  const round = rig.medianRound(inTurns(servers, service, args), together);
+function callCosts(servers, service, [what, args]) {
+  const rounds = inTurns(servers, service, args), round = rig.medianRound(rounds, together);
+  printRounds(what, rounds);
   const of = (i, part) => Math.round(round[i][part].us_per_request);
   return ["beamgate", "Elixir gateway"].map((name, i) => ({ name, gateway: of(i, "gateway"), node: of(i, "node") }));
 }
@@ -76,7 +89,9 @@ async function main(run) {
     publishCost(what, `${ours} ${unit}`, `Elixir gateway: ${theirs} ${unit}`, ours / theirs);
   };
   console.log(`gen_api: beamgate and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
-  const groups = [...LOADS, MAPS].map(([what, args]) => ({ load: what, bars: callCosts(servers, service, args) }));
+  const chosen = [...LOADS, MAPS].filter(([what]) => new RegExp(process.env.CASE ?? "").test(what));
+  const groups = chosen.map((each) => ({ load: each[0], bars: callCosts(servers, service, each) }));
+  if (process.env.CASE) return;
   for (const { load: what, bars } of groups)
     publishBoth(`CPU for a call, ${what}`, bars.map((bar) => bar.gateway + bar.node), "µs");
   fs.writeFileSync(CHART, chart(groups.slice(0, LOADS.length)));

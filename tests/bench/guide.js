@@ -30,7 +30,7 @@ const SLOW_BYTES_PER_S = 2e6;
 const LIMITS = fs.readFileSync(`${__dirname}/beamgate-bench.yml`, "utf8").match(/^limits:[^]*/m)[0];
 let started = 0;
 
-function settings(node) {
+function settings(node, channel) {
   const modules = { blog: "Guide.Blog", reports: "Guide.Reports" };
   const services = Object.entries(modules).map(([service, module]) =>
     `{service: ${service}, module: ${module}, function: get_config, nodes: [${node}]}`);
@@ -39,18 +39,18 @@ listen: {address: 127.0.0.1, port: @PORT@}
 applications: [{nodes: [${node}], endpoint: Guide.Endpoint}]
 sockets:
   - {path: /socket, auth: [{type: application}], timeout_ms: 3600000,
-     channels: [{topic: "api:*", event: api, in_order: false}]}
+     channels: [{topic: "api:*", event: api${channel}}]}
 services: [${services.join(", ")}]
 ${LIMITS}`;
 }
 
 // Starts a node and its gateway. `ours` and `own` each have a port, and the processes that serve it.
-async function startSite(run, { script = NOW, binary } = {}) {
+async function startSite(run, { script = NOW, binary, channel = "" } = {}) {
   const [name, port] = [`guide${++started}`, await freePort()];
   const node = rig.startRelease(run, script, name, { GUIDE_PORT: port, GUIDE_DATABASE: run.database });
   await node.waitLine(/the guide is ready/, 300000);
   const options = { name: `${name}_gateway`, binary };
-  const gateway = await run.gateway(settings(`${name}@127.0.0.1`), options);
+  const gateway = await run.gateway(settings(`${name}@127.0.0.1`, channel), options);
   await gateway.waitLine(/ready for clients/);
   const site = { node, gateway, tabs: [], sessions: await logIn(port) };
   site.get = async (path) => JSON.parse((await httpGet(port, path, { ms: 60000 })).body);
@@ -60,8 +60,8 @@ async function startSite(run, { script = NOW, binary } = {}) {
   return site;
 }
 
-const startLastRelease = (run) =>
-  startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease() });
+const startLastRelease = (run, options) =>
+  startSite(run, { ...options, script: OLD, binary: process.env.BASELINE || rig.buildRelease() });
 
 async function stopSites(run) {
   for (const { tabs, gateway, node } of run.sites.splice(0)) {
@@ -266,8 +266,12 @@ async function waitingMb(run, site) {
   return total / 2 ** 20;
 }
 
-const waitingCalls = async (run) =>
-  [[await waitingMb(run, await startSite(run)), await waitingMb(run, await startLastRelease(run))]];
+// A hundred calls of each tab run at once.
+async function waitingCalls(run) {
+  const options = { channel: ", in_order: false" };
+  const ours = await waitingMb(run, await startSite(run, options));
+  return [[ours, await waitingMb(run, await startLastRelease(run, options))]];
+}
 
 // ---- Exports
 

@@ -9,8 +9,10 @@ const { promisify } = require("node:util");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { BINARY, ctl, eventually } = require("../e2e/harness");
+const { PollConn } = require("../e2e/support/poller");
 const rig = require("./call_rig");
 const { startNodes } = require("./many_nodes");
+const { startPosters } = require("./posters");
 
 const [CLIENTS, CALLS_EACH, WRITERS, PATIENCE_MS] = [64, 100, 100, 120000];
 const SETTLING_MS = 6000; // For 5 s after a node's link or first offer, each call looks for unknown nodes (E-171).
@@ -73,6 +75,43 @@ async function countSyncCall(bench, edit, type, isSecure = false) {
   return all / (CLIENTS * CALLS_EACH);
 }
 
+const INTERFACES = `  - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
+http_api: {path: /api, socket: /open}
+mcp: {path: /mcp, socket: /open, functions: ["bench_service/echo"]}
+services:`;
+const LONE_CALLS = 1000;
+
+// Each of these resolves with a function that makes so many calls, one after another.
+async function posts({ port }, path, body) {
+  const { json, load } = await startPosters(port, path, [null], body);
+  assert.match(JSON.stringify(json), /hello/);
+  return load;
+}
+
+const pushes = (conn) => async (calls) => {
+  while (calls-- > 0) {
+    const { push } = await conn.call("echo", { msg: "hello" }, { service: "bench_service" }, PATIENCE_MS);
+    assert.equal(push.result, "hello");
+  }
+};
+
+const TOOL_CALL = { method: "tools/call", params: { name: "bench-service_echo", arguments: { msg: "hello" } } };
+const CALLERS = {
+  WebSocket: async (gateway) => pushes(await (await Conn.open(gateway)).join()),
+  "long polling": async (gateway) => pushes(await (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join()),
+  HTTP: (gateway) => posts(gateway, "/api/bench_service/echo", { msg: "hello" }),
+  MCP: (gateway) => posts(gateway, "/mcp", { jsonrpc: "2.0", id: 1, ...TOOL_CALL }),
+};
+
+async function countLoneCall(bench, caller) {
+  const all = await count(bench, (text) => text.replace(/^services:/m, INTERFACES), async (gateway) => {
+    const call = await caller(gateway);
+    await call(LONE_CALLS / 10);
+    return () => call(LONE_CALLS);
+  });
+  return all / LONE_CALLS;
+}
+
 // Each client sends its `none` calls at once, and reads their acknowledgements.
 function acknowledgeAll(conns, calls, typeOf) {
   return times(conns.length, async (i) => {
@@ -128,11 +167,16 @@ async function countWaitingCall(bench, calls) {
   return all / calls;
 }
 
+function lastRelease() {
+  const binary = process.env.BASELINE || rig.buildRelease();
+  assert.ok(binary, "this case needs a git clone, or the last release in BASELINE");
+  return binary;
+}
+
 // A case resolves with its rows: a name, a figure, and its budget if it has one.
 const CASES = {
   async busy(bench) {
-    const binary = process.env.BASELINE || rig.buildRelease();
-    assert.ok(binary, "the case busy needs a git clone, or the last release in BASELINE");
+    const binary = lastRelease();
     const count = (more, isSecure) => countSyncCall({ ...bench, ...more }, undefined, "echo", isSecure);
     const [plain, secure] = [await count({}, false), await count({}, true)];
     return [
@@ -140,6 +184,14 @@ const CASES = {
       ["÷ the last release", plain / (await count({ binary }, false)), 1.02],
       ["the same with TLS", secure / (await count({ binary }, true)), 1.02],
     ];
+  },
+  async lone(bench) {
+    const [before, rows] = [{ ...bench, binary: lastRelease() }, []];
+    for (const [name, caller] of Object.entries(CALLERS)) {
+      const [ours, theirs] = [await countLoneCall(bench, caller), await countLoneCall(before, caller)];
+      rows.push([`a lone call by ${name}`, ours], ["÷ the last release", ours / theirs, 1.05]);
+    }
+    return rows;
   },
   async bound(bench) {
     const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);

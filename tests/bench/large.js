@@ -32,7 +32,7 @@ listeners: [{address: 127.0.0.1, port: ${port}, tls_certificate: ${pair.crt}, tl
 pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1]}
 sockets:
   - {path: /socket, user_id_param: user_id, compress: true, timeout_ms: 600000,
-    channels: [{topic: "api:*", event: api, in_order: false}, {topic: "news:*", broadcasts: true}]}
+    channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true}]}
   - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
 http_api: {path: /api, socket: /open}
 mcp: {path: /mcp, socket: /open, functions: ["user_service/*"]}

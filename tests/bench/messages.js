@@ -1,12 +1,14 @@
-// `make bench ONLY=messages`: large and typed messages by HTTP, beside a controller on the application's own port. The
-// argument is the start script of the release of tests/bench/blog. BASELINE=program measures that gateway too.
-// CASE=pattern chooses rows, and PUBLISH=1 rewrites them in the documents. ROUNDS=5
+// `make bench ONLY=messages`: large and typed messages by HTTP, and files, beside a controller on the application's own
+// port. The argument is the start script of the release of tests/bench/blog. BASELINE=program measures that
+// gateway too. CASE=pattern chooses rows, and PUBLISH=1 rewrites them in the documents. ROUNDS=5
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { freePort } = require("../e2e/harness");
 const rig = require("./call_rig");
 const { cpuUs, inTurns, isWanted, peakKb, reportCost, untilIdle } = require("./costs");
 const { startPosters } = require("./posters");
+const { TRANSFERS, startTransfers } = require("./transfers");
 
 const CLIENTS = 8;
 const SERVICE = /service: bench_service\n(.*\n){4}/;
@@ -38,6 +40,7 @@ const WORKLOADS = [
   ["a result of # computed floats", "floats", (count) => ({ count }), 0.75, [[20, 3000], [5000, 400]]],
   ["a result of # maps with a datetime", "times", (count) => ({ count }), null, [[20, 3000], [2000, 160]]],
 ];
+const FILES = [["10 KB", 10 * KB, 800], ["10 MB", 10000 * KB, 16]];
 
 async function startBlog(run) {
   const port = await freePort();
@@ -53,16 +56,34 @@ function startGateway(run, name, binary) {
   return rig.startBeamgate(run, run.pair, name, edit, binary);
 }
 
+// Returns the CPU time of these processes for one of the clients' calls.
+async function costOfLoad(processes, clients, calls) {
+  await clients.load(calls / 4);
+  await untilIdle(processes);
+  const before = cpuUs(processes);
+  await clients.load(calls);
+  const us = (cpuUs(processes) - before) / calls;
+  clients.close();
+  return us;
+}
+
 // Returns the CPU time of these processes for one POST to the first, and the answer.
 async function costOfPost(processes, tokens, { name, args, calls }) {
   const posters = await startPosters(processes[0].port, `/api/messages/${name}`, tokens, args);
-  await posters.load(calls / 4);
-  await untilIdle(processes);
-  const before = cpuUs(processes);
-  await posters.load(calls);
-  const us = (cpuUs(processes) - before) / calls;
-  posters.close();
-  return { us, json: posters.json };
+  return { us: await costOfLoad(processes, posters, calls), json: posters.json };
+}
+
+// On both sides, the bytes go to the application's own port.
+async function measureFiles(run, gateway, blog) {
+  for (const [direction, { exposed, controller }] of Object.entries(TRANSFERS))
+    for (const [size, length, count] of FILES) {
+      const what = `CPU to ${direction} a file of ${size}`, bytes = Buffer.alloc(length, "A line of text. ");
+      if (!isWanted(what)) continue;
+      fs.writeFileSync(`${run.dir}/${length}.bin`, bytes);
+      const cost = (processes, transfer) => () =>
+        costOfLoad(processes, startTransfers(processes[0].port, blog.tokens, transfer, bytes), count);
+      reportCost(what, "controller", await inTurns(cost([gateway, blog], exposed), cost([blog], controller)), null, "µs");
+    }
 }
 
 async function measureAll(gateway, blog) {
@@ -82,7 +103,9 @@ rig.measure(async (run) => {
   run.pair = rig.certificate(run);
   const blog = await startBlog(run);
   console.log(`messages: CPU of gateway and node, ${CLIENTS} busy clients, medians of ${rig.ROUNDS} rounds\n`);
-  await measureAll(await startGateway(run, "gateway"), blog);
+  const gateway = await startGateway(run, "gateway");
+  await measureAll(gateway, blog);
+  await measureFiles(run, gateway, blog);
   if (!process.env.BASELINE) return;
   console.log("\nThe same with the program of BASELINE:\n");
   delete process.env.PUBLISH;

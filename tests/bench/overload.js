@@ -3,8 +3,8 @@
 //   CASE=regexp        only the cases whose names match; if none does, the names are listed
 //   AT_ONCE=2          cases that run side by side
 //   BASELINE=program   a further beamgate, whose figures are only printed
-// Each case's latest result is kept beside the load generator. Once all of beamgate's cases have one, the tables
-// and the chart of docs/performance.md are rewritten.
+// Each case's latest result is kept beside the load generator. Once the rushes by sockets have one, the chart of
+// docs/performance.md is redrawn. Once all of beamgate's cases have one, their tables are printed.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -26,6 +26,7 @@ const AUTOMATIC = { name: "auto_limit", isAutomatic: true };
 const BOUNDED = { name: "max_running", bound: "match: pooled/work, max_running: 20" };
 const ELIXIR = { name: "Elixir", isElixir: true };
 const BASELINE = { name: "BASELINE", binary: process.env.BASELINE };
+const CHARTED = [AUTOMATIC, BOUNDED, ELIXIR];
 
 // ---- figures ----
 
@@ -203,7 +204,7 @@ function publishNodes() {
 function drawChart() {
   const panels = RUSHES.map((load) => ({
     load: load.name,
-    lines: [AUTOMATIC, BOUNDED, ELIXIR].map((front) => resultOf(front, load).useful),
+    lines: CHARTED.map((front) => resultOf(front, load).useful),
   }));
   const names = ["auto_limit: true", "max_running: 20", "Elixir gateway"];
   fs.writeFileSync(CHART, timeChart({ names, panels, capacity: CAPACITY, rush: [BEFORE_S, END_S] }));
@@ -224,12 +225,12 @@ async function main() {
   const light = waiting.filter(({ load }) => load !== SHARES);
   await Promise.all(Array.from({ length: Number(process.env.AT_ONCE || 2) }, () => takeCases(light)));
   await takeCases(waiting.filter(({ load }) => load === SHARES));
+  if (RUSHES.every((load) => CHARTED.every((front) => hasResult(front, load)))) drawChart();
   const isNeeded = ({ front, load }) => front !== ELIXIR || RUSHES.some(({ name }) => name === load.name);
   const missing = CASES.filter((each) => isNeeded(each) && !hasResult(each.front, each.load));
   if (missing.length > 0) return console.log(`No tables yet: ${missing.length} cases have no result.`);
   publishRushes();
-  publishNodes();
-  return drawChart();
+  return publishNodes();
 }
 
 main();

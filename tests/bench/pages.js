@@ -15,6 +15,7 @@ const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const { server, startNginx, startServer } = require("../e2e/support/servers");
 const { Browsers, many, visit } = require("./browsers");
+const { loadCommand } = require("./call_rig");
 const { reportCost } = require("./costs");
 const { ASSETS, firstVisit, writeAssets } = require("./first_visit");
 
@@ -52,7 +53,8 @@ const startBeamgate = ({ run, pair }, port, secure, binary) =>
 listen: {port: ${port}, http2_idle_ms: ${KEEP_S * 1000}}
 listeners: [{port: ${secure}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]
 applications: [{nodes: [app@127.0.0.1], endpoint: DemoWeb.Endpoint, pages: true, asset_cache: true}]
-limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000}
+limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000,
+  messages_per_s: 10000000}
 `,
     { wait: false, name: `beamgate${port}`, binary },
   );
@@ -200,6 +202,25 @@ async function cpu(world) {
   }
 }
 
+// Eight clients push to one of the application's own channels, each as soon as it has its reply.
+async function hostedReplies({ app, fronts }) {
+  const targets = fronts.filter(({ name }) => ["beamgate", "nginx"].includes(name));
+  const channel = ["--mode", "reply", "--connections", "8", "--topic", "lobby", "--event", "text"];
+  for (const [size, bytes] of [["100 bytes", 100], ["100 KB", 100000]]) {
+    const what = `CPU for a channel's reply of ${size}`;
+    if (!PART.test(what)) continue;
+    const load = [...channel, "--payload-template", `{"request_id":"r$ID","bytes":${bytes}}`, "--warmup", "0.2"];
+    const { rounds } = await inTurns(targets, async ({ child, port }, share) => {
+      const args = [...load, "--seconds", `${share}`, "--pid", `node=${app.process.pid}`];
+      const { stdout } = await promisify(execFile)(...loadCommand({ port, process: child.process }, args));
+      const { gateway, node } = JSON.parse(stdout);
+      return { front: gateway.us_per_request, node: node.us_per_request };
+    });
+    besideNginx(`the proxy's ${what}`, rounds, ({ front }) => front, "µs");
+    besideNginx(what, rounds, both, "µs");
+  }
+}
+
 const VISITS = [
   { what: "a first visit", budgets: { nginx: 0.9, own: 0.9 } },
   { what: "a first visit, TLS", secure: true, budgets: { nginx: 0.65, own: 0.7 } },
@@ -329,6 +350,7 @@ async function main() {
   await withWorld(["beamgate", ...OTHERS, ...(RELEASE ? ["release"] : [])], async (world) => {
     if (PART.test("an idle connection")) await idleConnections(world); // First, while the heaps are small.
     await cpu(world);
+    await hostedReplies(world);
     await visits(world);
     if (PART.test("a round trip")) await roundTrip(world);
   });

@@ -29,11 +29,12 @@ async function connect(port, request) {
   return Object.assign(post, { close: () => socket.destroy() });
 }
 
-// Connects a client for each token. Resolves with the first answer's JSON, and with load(calls), which checks that each
-// answer has the same.
+// Connects a client for each token, or a guest for null. Resolves with the first answer's JSON, and with load(calls),
+// which checks that each answer has the same.
 async function startPosters(port, path, tokens, args) {
   const sent = JSON.stringify(args);
-  const requestOf = (token) => `POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${token}\r\n` +
+  const login = (token) => (token ? `Authorization: Bearer ${token}\r\n` : "");
+  const requestOf = (token) => `POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${login(token)}` +
     `Content-Type: application/json\r\nContent-Length: ${sent.length}\r\n\r\n${sent}`;
   const posters = await Promise.all(tokens.map((token) => connect(port, requestOf(token))));
   let known = await posters[0]();

@@ -20,7 +20,7 @@ pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1]}
 sockets:
   - path: /socket
     user_id_param: user_id
-    channels: [{topic: "api:*", event: api, in_order: false}, {topic: "news:*", broadcasts: true}]
+    channels: [{topic: "api:*", event: api}, {topic: "news:*", broadcasts: true}]
 limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, messages_per_s: 10000000,
   max_connections_per_user: 100000, bytes_per_s: 1000000000, bytes_per_s_per_address: 1000000000}
 `;

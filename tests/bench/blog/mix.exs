@@ -5,12 +5,10 @@ defmodule Blog.MixProject do
   @nestru System.get_env("BLOG_NESTRU") != nil
 
   def project do
-    # The macro is taken as source, since the package as a dependency would build the program once more.
-    macro = for name <- ~w(service.ex service), do: Path.expand("../../../erl_src/lib/beamgate/#{name}", __DIR__)
     by_hand = if(@nestru, do: ["nestru", Path.expand("../../gen_api/lib/blog_user.ex", __DIR__)], else: [])
-    paths = ["lib" | macro] ++ by_hand
     releases = [blog: [include_erts: false, strip_beams: [keep: ["Docs", "Dbgi"]]]]
-    [app: :blog, version: "1.0.0", elixirc_paths: paths, deps: deps(), releases: releases]
+    deps = [{:beamgate, path: "package"} | deps()]
+    [app: :blog, version: "1.0.0", elixirc_paths: ["lib" | by_hand], deps: deps, releases: releases]
   end
 
   def application, do: [extra_applications: [:logger], mod: {Blog.Application, []}]

@@ -12,8 +12,11 @@ config :blog, Blog.Repo,
   queue_target: 10_000,
   log: false
 
+port = String.to_integer(System.get_env("BLOG_PORT", "0"))
+
 config :blog, Blog.Endpoint,
   adapter: Bandit.PhoenixAdapter,
-  http: [ip: {127, 0, 0, 1}, port: String.to_integer(System.get_env("BLOG_PORT", "0"))],
+  http: [ip: {127, 0, 0, 1}, port: port],
+  url: [host: "127.0.0.1", port: port],
   secret_key_base: String.duplicate("0123456789abcdef", 4),
   server: true

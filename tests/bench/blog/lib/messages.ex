@@ -39,6 +39,18 @@ defmodule Blog.Messages do
   @spec times(pos_integer) :: [map]
   @expose allow: :any_authenticated
   def times(count), do: for(n <- 1..count, do: %{id: n, at: %{~U[2026-03-01 10:00:00Z] | minute: rem(n, 60)}})
+
+  @spec take_file(Plug.Upload.t()) :: non_neg_integer
+  @expose allow: :any_authenticated, max_bytes: [file: 100_000_000]
+  def take_file(file), do: File.stat!(file.path).size
+
+  @spec give_file(pos_integer) :: String.t()
+  @expose allow: :any_authenticated
+  def give_file(bytes), do: Beamgate.Files.download_url({__MODULE__, :stored_file, [bytes]}, "file.bin")
+
+  @doc "The benchmark has written a file of this size."
+  @spec stored_file(pos_integer) :: {:file, Path.t()}
+  def stored_file(bytes), do: {:file, Path.join(System.fetch_env!("RELEASE_TMP"), "#{bytes}.bin")}
 end
 
 defmodule Blog.MessageController do

@@ -21,6 +21,8 @@ defmodule Blog.Router do
 
   post("/api/blog/:name", Blog.Controller, :show)
   post("/api/messages/:name", Blog.MessageController, :show)
+  post("/files", Blog.FileController, :create)
+  get("/files/:bytes", Blog.FileController, :show)
 end
 
 defmodule Blog.Endpoint do
@@ -28,6 +30,7 @@ defmodule Blog.Endpoint do
   use Phoenix.Endpoint, otp_app: :blog
 
   plug Plug.RequestId
-  plug Plug.Parsers, parsers: [:json], json_decoder: Jason
+  plug Beamgate.Files
+  plug Plug.Parsers, parsers: [:json, {:multipart, length: 100_000_000}], json_decoder: Jason
   plug Blog.Router
 end
