@@ -55,7 +55,9 @@ async function addEditedContexts(app) {
   // As a context that adds a string key demands, the fixtures pass a form's parameters.
   const fixtures = "test/support/fixtures/catalog_fixtures.ex";
   app.edit(fixtures, /\(scope, attrs\)/g, "(scope, Jason.decode!(Jason.encode!(attrs)))");
-  const schemas = [...names.map((name) => `Catalog.${name}`), "Parts.Part", "Screws.Screw"];
+  // The controllers only ask for a login, so --open leaves closed just what the contexts' edits close.
+  const withPages = names.map((name) => `Catalog.${name} --open list,get,create,update,delete`);
+  const schemas = [...withPages, "Parts.Part", "Screws.Screw"];
   return runTasks(app, schemas.map((schema) => `beamgate.gen.api ${schema}`));
 }
 
