@@ -25,7 +25,7 @@ services:
   - {service: club, nodes: [svc@127.0.0.1], module: Club, function: get_config}
 sockets:
   - path: /socket
-    channels: [{topic: api, in_order: false}]
+    channels: [{topic: api}]
     auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}, {type: none}]
 http_api: {path: /api}
 rate_limiter:

@@ -14,7 +14,7 @@ const settings = (adminPort, more) => `node: {name: "@NAME@", cookie_file: "@COO
 listen: {address: 127.0.0.1, port: @PORT@}
 admin: {port: ${adminPort}}
 log: {access: true, level: debug}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["notes/*"]}
 functions: [{match: notes/read, read_only: true}]

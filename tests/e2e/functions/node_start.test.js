@@ -7,7 +7,7 @@ const { Conn } = require("../client");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 services: [{service: shop, nodes: [new@127.0.0.1, old@127.0.0.1], module: Shop, function: configs}]
 `;
 const MODES = {

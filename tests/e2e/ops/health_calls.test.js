@@ -9,7 +9,7 @@ const { startGateway } = require("../support/pages_rig");
 const { awaitFinding, findingsOf } = require("../support/troubles_rig");
 
 const SETTINGS = `listen: {port: @PORT@}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 services:
   - {service: user_service, nodes: [svc@127.0.0.1], module: TestService.Supporter, function: get_config,
      args: [user_service]}
