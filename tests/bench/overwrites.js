@@ -1,10 +1,11 @@
-// A case of moves.js: while the only node boots, each user saves 1 by a `none` call, and then 2 by a `sync` call. It
-// awaits each answer, repeats what has failed, and sends each request to one of two gateways.
+// `make bench ONLY=overwrites`, a part of ONLY=deploys: while the only node boots, each user saves 1 by a `none` call,
+// and then 2 by a `sync` call. It awaits each answer, repeats what has failed, and sends each request to one of two
+// gateways. The argument is the release's start script.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
-const { eventually, freePort, sleep } = require("../e2e/harness");
-const { startRelease } = require("./call_rig");
+const { BINARY, Run, eventually, freePort, sleep } = require("../e2e/harness");
+const { measure, startRelease } = require("./call_rig");
 
 const USERS = 30;
 const BOOT_MS = 8000;
@@ -65,4 +66,10 @@ async function overwrites(run, binary) {
   return users.filter((user) => placeOf(user, 1) > placeOf(user, 2)).length;
 }
 
-module.exports = { overwrites };
+measure(async () => {
+  for (const [name, binary] of Object.entries({ beamgate: BINARY, "Phoenix alone": null })) {
+    const run = await Run.start();
+    const count = await overwrites(run, binary).finally(() => run.stop());
+    console.log(`${name}: a confirmed write is overwritten for ${count} of ${USERS} users`);
+  }
+});

@@ -9,11 +9,12 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states shutdowns notices releases phoenix pages
+#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys overwrites releases phoenix pages
 #   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
 #   ONLY=performance   does that, and then measures all else on that page
 #   ONLY=wide       needs a git clone, and runs only when it is named
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
+#   ONLY=notices    needs PostgreSQL, and runs only when it is named; notices.js lists its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; records.js lists its settings
 #   ONLY=messages   needs hex or DEPS_DIR, and runs only when it is named; messages.js lists its settings
 #   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
@@ -589,8 +590,8 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys moves states shutdowns notices releases overload; do
-    wants $each || { { [ $each = moves ] || [ $each = states ] || [ $each = shutdowns ] || [ $each = notices ] || [ $each = releases ]; } && wants deploys; } || continue
+for each in gen_api deploys overwrites releases overload; do
+    wants $each || { { [ $each = overwrites ] || [ $each = releases ]; } && wants deploys; } || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then
@@ -602,14 +603,21 @@ for each in gen_api deploys moves states shutdowns notices releases overload; do
         tail -n 3 "$dir/release.txt"
     fi
 done
-shop_release() (
-    export MIX_ENV=prod MIX_BUILD_PATH="$shop/app" MIX_DEPS_PATH="$shop/deps" HOME="$home"
-    cd "$here/shop" || exit 1
-    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$shop/release"
+release_of() ( # PROJECT
+    folder=$(dirname "$build")/$1
+    export MIX_ENV=prod MIX_BUILD_PATH="$folder/app" MIX_DEPS_PATH="$folder/deps" HOME="$home"
+    cd "$here/$1" || exit 1
+    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$folder/release"
 )
+if wants notices; then
+    release_of rooms > "$dir/release.txt" 2>&1 || die "tests/bench/rooms cannot be built: $(tail -n 3 "$dir/release.txt")"
+    (ulimit -n "$(ulimit -Hn)" &&
+        BEAMGATE="$build/beamgate" node "$here/notices.js" "$(dirname "$build")/rooms/release/bin/rooms") ||
+        die "case notices failed"
+fi
 if wants overload; then
     shop=$(dirname "$build")/shop
-    shop_release > "$dir/release.txt" 2>&1 || die "tests/bench/shop cannot be built: $(tail -n 3 "$dir/release.txt")"
+    release_of shop > "$dir/release.txt" 2>&1 || die "tests/bench/shop cannot be built: $(tail -n 3 "$dir/release.txt")"
     for each in database busy_node; do
         BEAMGATE="$build/beamgate" node "$here/$each.js" "$shop/release/bin/shop" || die "case $each failed"
     done

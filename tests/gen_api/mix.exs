@@ -8,7 +8,7 @@ defmodule Compatibility.MixProject do
   end
 
   def application do
-    [extra_applications: [:logger], mod: {Deployed.Application, []}]
+    [extra_applications: [:logger], mod: {Deployed, []}]
   end
 
   # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex.

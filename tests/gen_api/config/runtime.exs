@@ -35,7 +35,7 @@ if System.get_env("SHOP_GATEWAY") do
 end
 
 # PhoenixGenApi's gateway takes seconds to stop, which would hide the length of a node's own stop.
-if System.get_env("SHOP_LEDGER") || System.get_env("DEPLOYED_CHANNELS"), do: config(:phoenix_gen_api, client_mode: true)
+if System.get_env("SHOP_LEDGER"), do: config(:phoenix_gen_api, client_mode: true)
 
 # `make bench ONLY=overload` runs it as the gateway of a service with a pool, and as that service's nodes. Logging
 # thousands of errors a second would take the cores from what is measured.

@@ -1,11 +1,9 @@
-# What `make bench ONLY=notices` adds to Deployed: a process that takes each edit by a cast, and is saved somewhere in
-# the shutdown. DEPLOYED_JOURNAL says where.
-defmodule Deployed.Journal do
+defmodule Rooms.Journal do
   @moduledoc false
+  # Takes each edit by a cast, and is saved at the point of the shutdown that ROOMS_STORE names.
   use GenServer
 
   @doc "Adds the journal to the supervisor, or to an application that stops before the endpoint's."
-  def add(nil, _supervisor), do: :ok
   def add("child", supervisor), do: Supervisor.start_child(supervisor, {__MODULE__, :saves})
 
   def add("application", _supervisor) do
@@ -13,13 +11,15 @@ defmodule Deployed.Journal do
     spawn(fn -> start_application() end)
   end
 
-  def add(hook, _supervisor) do
+  def add(hook, _supervisor) when hook in ["signal", "on_request"] do
     {:ok, _} = GenServer.start(__MODULE__, :is_saved, name: __MODULE__)
     if hook == "signal", do: System.trap_signal(:sigterm, &save/0)
   end
 
+  def add(_other_store, _supervisor), do: :ok
+
   defp start_application do
-    if List.keymember?(Application.started_applications(), :compatibility, 0),
+    if List.keymember?(Application.started_applications(), :rooms, 0),
       do: Application.start(:journal),
       else: Process.sleep(10) && start_application()
   end
@@ -46,5 +46,5 @@ defmodule Deployed.Journal do
   @impl true
   def terminate(_reason, ids), do: write(ids)
 
-  defp write(ids), do: File.write!("journal", ids, [:append, :raw])
+  def write(ids), do: File.write!("journal", ids, [:append, :raw])
 end
