@@ -398,6 +398,31 @@ static void a_packet_that_is_too_large_costs_the_link_nothing(void **state) /* D
     bench_fini(&b);
 }
 
+/* A bound on the link's buffer stands for the end of the address space. */
+static void a_packet_that_finds_no_memory_is_skipped(void **state) /* D-10 */
+{
+    enum { BEGUN = 100000 };
+    struct bench b;
+    struct buf wire;
+    (void)state;
+    bench_init(&b, 60u * 1000000u);
+    buf_init(&wire, 0);
+    put_packet(&wire, 2 << 20, 1);
+    size_t first_len = wire.len;
+    put_packet(&wire, 2 << 20, 2);
+    say(&b, wire.data, BEGUN, BEGUN);
+    until(&b, 5000, b.l->in.len == BEGUN);
+    b.l->in.limit = 1 << 20;
+    say(&b, wire.data + BEGUN, wire.len - BEGUN, wire.len);
+    until(&b, 5000, b.lost || b.packets == 1);
+    assert_false(b.lost);
+    assert_int_equal(b.heads, 1);
+    buf_consume(&wire, first_len);
+    assert_true(b.hash == hash_of_packets(&wire));
+    buf_fini(&wire);
+    bench_fini(&b);
+}
+
 static void close_at_first(struct bench *b, struct slice p)
 {
     (void)p;
@@ -688,6 +713,7 @@ int main(void)
         cmocka_unit_test(an_announced_length_takes_no_memory),
         cmocka_unit_test(bad_packets_close_the_link),
         cmocka_unit_test(a_packet_that_is_too_large_costs_the_link_nothing),
+        cmocka_unit_test(a_packet_that_finds_no_memory_is_skipped),
         cmocka_unit_test(closing_inside_a_callback_stops_delivery),
         cmocka_unit_test(packets_of_a_turn_leave_in_one_write),
         cmocka_unit_test(the_output_queue_is_bounded),
