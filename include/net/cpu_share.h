@@ -114,6 +114,12 @@ static inline uint64_t cpu_waiter_total_us(const struct cpu_waiter *w, const str
     return w->waited_us + (cpu_waiter_is_waiting(w) ? cpu_waiter_age_us(w, timers) + UINT64_C(1) : 0);
 }
 
+/* Adds a wait that the connection has had outside the queue. */
+static inline void cpu_waiter_add_wait(struct cpu_waiter *w, uint64_t wait_us)
+{
+    w->waited_us += wait_us;
+}
+
 /* Arms a timeout that has just come due again, later by the time that its connection has waited meanwhile. total_us is
  * the present cpu_waiter_total_us(). *allowed_us is that value as of the timeout's last arming, and is updated. Returns
  * false if the client has had its time. */

@@ -40,11 +40,13 @@ int counted_parse(struct slice in, struct http_head *h, size_t *used, struct err
     return real_parse(in, h, used, e);
 }
 
-/* The kernel's clock is not held, so it must not say when the last bytes came. */
+/* The kernel's clock is not held, so only a test may say when the last bytes came. */
+static uint64_t silent_us;
+
 uint64_t tcp_silent_us(int fd)
 {
     (void)fd;
-    return UINT64_MAX;
+    return silent_us;
 }
 
 /* Prepares the rig. The test may change it before rig_start(). */
@@ -53,6 +55,7 @@ static void prepare(void)
     static struct ip_range proxy;
     assert_int_equal(ip_range_parse(SLICE_LIT("127.0.0.1"), &proxy), BG_OK);
     rig_init(&rig);
+    silent_us = UINT64_MAX;
     listener = (struct listener_config){.address = "127.0.0.1", .http2 = true};
     rig.options.listeners = &listener;
     rig.options.trusted = &proxy;
@@ -296,6 +299,35 @@ static void after_its_wait_a_slow_client_has_only_the_rest_of_its_time(void **st
     turn_until_timers_have_run();
     assert_int_equal(*timeouts, 1);
     close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+/* Lets the bytes lie unread for a minute, as other addresses can by making a turn long. */
+static void deliver_in_long_turn(int fd, const char *text)
+{
+    deliver_text(fd, text);
+    rig.skew_us += MINUTE_US;
+    silent_us = MINUTE_US;
+    rig_turn(&rig);
+    turn_until_timers_have_run();
+}
+
+static void a_long_turn_does_not_count_against_the_time_for_a_request(void **state)
+{
+    const uint64_t *timeouts = &rig.metrics.value[limit_rows[LIMIT_HANDSHAKE].counter];
+    (void)state;
+    start();
+    int prompt = tcp_open(&rig), slow = tcp_open(&rig), silent = tcp_open(&rig);
+    WAIT_FOR(&rig, rig.metrics.value[METRIC_CLIENT_ACCEPTED] == 3);
+    deliver_text(slow, "GET /health HTTP/1.1\r\n");
+    deliver_in_long_turn(prompt, "GET /health HTTP/1.1\r\n");
+    assert_int_equal(*timeouts, 1);
+    deliver_in_long_turn(prompt, HOST "\r\n");
+    expect_ok(prompt);
+    assert_int_equal(*timeouts, 2);
+    close(prompt);
+    close(slow);
+    close(silent);
     rig_stop(&rig);
 }
 
@@ -637,6 +669,7 @@ int main(void)
         cmocka_unit_test(a_hello_behind_a_proxy_header_waits_for_the_share_of_its_client),
         cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_request),
         cmocka_unit_test(after_its_wait_a_slow_client_has_only_the_rest_of_its_time),
+        cmocka_unit_test(a_long_turn_does_not_count_against_the_time_for_a_request),
         cmocka_unit_test(a_wait_does_not_count_against_the_time_of_an_http2_stream),
         cmocka_unit_test(a_socket_whose_heartbeat_waits_is_not_silent),
         cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
