@@ -1,5 +1,5 @@
 /*
- * channel.c: a topic that a client has joined: its place in the socket, its events, the requests that it waits for, its
+ * channel.c: a topic that a client has joined: its events, the requests that it waits for, its
  * end. Whether a client may join: channel_join.c.
  *
  * Invariants: a topic is joined at most once per socket. A channel is in its socket's list, has a live process, and is
@@ -40,11 +40,6 @@ struct slice channel_exit_reason(enum channel_exit how)
     return exit_reasons[how];
 }
 
-static struct slice topic_of(const struct channel *ch)
-{
-    return slice_make(ch->text, ch->topic_len);
-}
-
 /* As pushes and replies carry it. */
 static struct slice join_ref_of(const struct channel *ch)
 {
@@ -53,7 +48,7 @@ static struct slice join_ref_of(const struct channel *ch)
 
 static void reply(struct channel *ch, struct slice ref, const char *status, struct slice response)
 {
-    client_reply(ch->socket, join_ref_of(ch), ref, topic_of(ch), status, response);
+    client_reply(ch->socket, join_ref_of(ch), ref, joined_topic(ch), status, response);
 }
 
 /* --- its end ------------------------------------------------------------------------------------------------------ */
@@ -67,9 +62,9 @@ static void send_end(struct channel *ch, struct slice event, struct slice payloa
     struct buf *out = client_frame_begin(s);
     if (!out)
         return;
-    frame_put_push_head(out, client_serializer(s), ref, ref, topic_of(ch), event);
+    frame_put_push_head(out, client_serializer(s), ref, ref, joined_topic(ch), event);
     buf_add_slice(out, payload);
-    frame_put_push_tail(out, client_serializer(s), topic_of(ch));
+    frame_put_push_tail(out, client_serializer(s), joined_topic(ch));
     client_frame_end(s);
 }
 
@@ -87,21 +82,10 @@ void channel_announce_drained(struct channel *ch)
         return;
     frame_put_push_head(out, client_serializer(ch->socket), json_null, json_null, topic, SLICE_LIT("drained"));
     buf_puts(out, "{\"topic\":");
-    buf_add_slice(out, topic_of(ch));
+    buf_add_slice(out, joined_topic(ch));
     buf_putc(out, '}');
     frame_put_push_tail(out, client_serializer(ch->socket), topic);
     client_frame_end(ch->socket);
-}
-
-static void leave_socket(struct channel *ch)
-{
-    struct phoenix_socket *s = ch->socket;
-    struct channel **at = &s->channels;
-    while (*at != ch)
-        at = &(*at)->next;
-    *at = ch->next;
-    s->channels_count--;
-    metric_dec(s->px->metrics, METRIC_CHANNEL_JOINED);
 }
 
 static void channel_free(struct channel *ch)
@@ -134,7 +118,7 @@ static void end_requests(struct channel *ch)
 {
     struct phoenix *px = ch->socket->px;
     const struct line_owner owner = {
-        .ended = on_line_ended, .ctx = px, .socket = ch->socket->process, .topic = topic_of(ch)};
+        .ended = on_line_ended, .ctx = px, .socket = ch->socket->process, .topic = joined_topic(ch)};
     (void)gateway_channel_left(px->gateway, &ch->waiting, &owner);
     gateway_channel_closed(px->gateway, &ch->waiting);
 }
@@ -143,7 +127,8 @@ static void end_requests(struct channel *ch)
 static void end_with(struct channel *ch, enum channel_exit how, struct slice reason)
 {
     struct phoenix *px = ch->socket->px;
-    leave_socket(ch);
+    channel_list_remove(ch);
+    metric_dec(px->metrics, METRIC_CHANNEL_JOINED);
     if (channel_member(ch))
         topics_leave(&px->topics, channel_member(ch));
     tell_ended(ch, how == EXIT_MISSED);
@@ -216,7 +201,7 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
 /* A topic without its quotes; escapes stay as they are. */
 static struct slice topic_text(const struct channel *ch)
 {
-    struct slice t = topic_of(ch);
+    struct slice t = joined_topic(ch);
     return t.len >= 2 ? slice_make(t.ptr + 1, t.len - 2) : t;
 }
 
@@ -254,16 +239,7 @@ static const struct process_ops channel_ops = {
     .state = put_state,
 };
 
-/* --- its place in the socket -------------------------------------------------------------------------------------- */
-
-struct channel *channel_find(const struct phoenix_socket *s, struct slice topic)
-{
-    for (struct channel *ch = s->channels; ch; ch = ch->next) {
-        if (slice_eq(topic_of(ch), topic))
-            return ch;
-    }
-    return NULL;
-}
+/* --- its beginning ------------------------------------------------------------------------------------------------ */
 
 struct member *channel_member(struct channel *ch)
 {
@@ -282,16 +258,7 @@ static struct channel *channel_alloc(const struct channel_config *config, size_t
 static int enter_topic(struct channel *ch)
 {
     struct member *m = channel_member(ch);
-    return m ? topics_join(&ch->socket->px->topics, topic_of(ch), m, ch->process) : BG_OK;
-}
-
-static void enter_socket(struct channel *ch)
-{
-    struct phoenix_socket *s = ch->socket;
-    ch->next = s->channels;
-    s->channels = ch;
-    s->channels_count++;
-    metric_inc(s->px->metrics, METRIC_CHANNEL_JOINED);
+    return m ? topics_join(&ch->socket->px->topics, joined_topic(ch), m, ch->process) : BG_OK;
 }
 
 struct channel *channel_new(struct phoenix_socket *s, const struct channel_config *config,
@@ -320,7 +287,8 @@ struct channel *channel_new(struct phoenix_socket *s, const struct channel_confi
         channel_free(ch);
         return NULL;
     }
-    enter_socket(ch);
+    channel_list_add(ch);
+    metric_inc(s->px->metrics, METRIC_CHANNEL_JOINED);
     return ch;
 }
 
@@ -376,7 +344,7 @@ static void request(struct channel *ch, const struct channel_frame *f)
         return;
     }
     const struct session *who = client_session(ch->socket, ch);
-    px->session.topic = topic_of(ch);
+    px->session.topic = joined_topic(ch);
     if (f->unread.ptr)
         gateway_refuse_unread(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref, f->unread);
     else
@@ -461,13 +429,13 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
     struct buf *out = client_frame_begin(ch->socket);
     if (!out)
         return;
-    frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), event);
+    frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, joined_topic(ch), event);
     if (rest) {
         transport_share(t, rest);
         return;
     }
     buf_add_slice(out, payload);
-    frame_put_push_tail(out, client_serializer(ch->socket), topic_of(ch));
+    frame_put_push_tail(out, client_serializer(ch->socket), joined_topic(ch));
     client_frame_end(ch->socket);
 }
 
@@ -508,7 +476,7 @@ void channel_send(struct channel *ch, struct message *m)
 
 static struct slice topic_in(const struct channel *ch)
 {
-    return json_string_in(topic_of(ch), &ch->socket->px->event);
+    return json_string_in(joined_topic(ch), &ch->socket->px->event);
 }
 
 bool channel_may_join(struct channel *ch, struct buf *reason)
@@ -546,7 +514,7 @@ static struct buf *ops_push_begin(void *ctx, handle_t channel)
         ch->socket->transport->has_only_notice = true;
     struct buf *out = ch ? client_frame_begin(ch->socket) : NULL;
     if (out)
-        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
+        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, joined_topic(ch), result_event(ch));
     return out;
 }
 
@@ -560,7 +528,7 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
         return;
     }
     note_answer(ch);
-    frame_put_push_tail(transport_frame_buf(ch->socket->transport), client_serializer(ch->socket), topic_of(ch));
+    frame_put_push_tail(transport_frame_buf(ch->socket->transport), client_serializer(ch->socket), joined_topic(ch));
     client_frame_end(ch->socket);
 }
 
@@ -597,8 +565,8 @@ static bool ops_push_form(void *ctx, handle_t channel, struct push_form *form)
         return false;
     const struct transport_options *o = &ch->socket->transport->shared->o;
     enum serializer v = client_serializer(ch->socket);
-    frame_put_push_head(&form->head, v, join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
-    frame_put_push_tail(&form->tail, v, topic_of(ch));
+    frame_put_push_head(&form->head, v, join_ref_of(ch), json_null, joined_topic(ch), result_event(ch));
+    frame_put_push_tail(&form->tail, v, joined_topic(ch));
     form->limit = o->max_buffered_bytes + o->max_frame_bytes;
     form->pack = ch->socket->config->toon ? pack_toon : pack_json;
     return true;

@@ -41,6 +41,7 @@ struct extra {
     struct expiry *expiry;     /* NULL: it outlasts its token */
     bool is_renewable;         /* whether a fresh token may move the expiry */
     struct liveness_probe probe;
+    struct map *topic_index; /* NULL: it has few channels. Only channel_list.c uses it. */
     double last_sequence; /* of the requests that it has sent by long polling (L-053); 0: none had one */
 };
 
@@ -94,6 +95,21 @@ struct hearing_channel {
     struct member member;
     struct channel channel;
 };
+
+/* Returns the topic as raw JSON. */
+static inline struct slice joined_topic(const struct channel *ch)
+{
+    return slice_make(ch->text, ch->topic_len);
+}
+
+/* ---- channel_list.c ---- */
+
+/* Returns the socket's channel for this topic, which is raw JSON, or NULL. */
+struct channel *channel_find(const struct phoenix_socket *s, struct slice topic);
+/* Adds the channel to its socket, which must have no other for that topic. */
+void channel_list_add(struct channel *ch);
+/* Takes the channel out of its socket. */
+void channel_list_remove(struct channel *ch);
 
 /* ---- phoenix_client.c ---- */
 
@@ -180,8 +196,6 @@ struct slice channel_exit_reason(enum channel_exit how);
 struct channel *channel_by_handle(const struct phoenix *px, handle_t h);
 /* The socket with that process; NULL when it has ended. */
 struct phoenix_socket *socket_by_handle(const struct phoenix *px, handle_t h);
-/* The channel that has joined this topic, raw JSON, or NULL. */
-struct channel *channel_find(const struct phoenix_socket *s, struct slice topic);
 /* Joins the topic of f. person: as client_take_assigns() makes it, or empty. NULL when memory or the process table is
  * exhausted. */
 struct channel *channel_new(struct phoenix_socket *s, const struct channel_config *config,

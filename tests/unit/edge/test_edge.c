@@ -457,6 +457,65 @@ static void joined_channels_are_limited(void **state)
     rig_stop(&r);
 }
 
+static void leave_room(struct rig *r, int fd, const char *topic, bool is_joined)
+{
+    char text[128];
+    snprintf(text, sizeof(text), "[\"1\",\"3\",\"%s\",\"phx_leave\",{}]", topic);
+    ws_text(r, fd, text);
+    snprintf(text, sizeof(text), "[\"1\",\"3\",\"%s\",\"phx_reply\"," OK_REPLY "]", topic);
+    expect_text(r, fd, text);
+    snprintf(text, sizeof(text), "[\"1\",\"1\",\"%s\",\"phx_close\",{}]", topic);
+    if (is_joined)
+        expect_text(r, fd, text);
+}
+
+/* Joins `count` topics, and then leaves and joins drawn ones. Returns the CPU time that the latter has taken. */
+static uint64_t churn_rooms(unsigned count)
+{
+    enum { STEPS = 300 };
+    struct rig r;
+    char topic[32];
+    uint64_t joined = count;
+    bool *has_left = calloc(count, sizeof(*has_left));
+    rig_init(&r);
+    r.socket.max_channels = count;
+    r.limits.dry_run[LIMIT_JOINS] = true;
+    rig_start(&r);
+    int fd = ws_open(&r, V2);
+    for (unsigned n = 0; n < count; n++) {
+        snprintf(topic, sizeof(topic), "room:%u", n);
+        join_as(&r, fd, topic, "1", OK_REPLY);
+    }
+    clock_t began = clock();
+    for (int step = 0; step < STEPS; step++) {
+        unsigned n = (unsigned)(unit_random() % count);
+        snprintf(topic, sizeof(topic), "room:%u", n);
+        leave_room(&r, fd, topic, !has_left[n]);
+        joined -= !has_left[n];
+        has_left[n] = unit_random() % 2;
+        if (!has_left[n])
+            join_as(&r, fd, topic, "1", OK_REPLY);
+        joined += !has_left[n];
+        assert_int_equal(r.metrics.value[METRIC_CHANNEL_JOINED], joined);
+    }
+    uint64_t took = (uint64_t)(clock() - began);
+    close(fd);
+    WAIT_FOR(&r, r.processes.slots.count == 0);
+    rig_stop(&r);
+    free(has_left);
+    return took;
+}
+
+/* About half of the topics are left in the end, so the first socket gets an index and loses it again. */
+static void a_message_finds_its_topic_among_many_as_fast_as_among_few(void **state)
+{
+    (void)state; /* P-012 */
+    churn_rooms(50);
+    uint64_t among_few = churn_rooms(100);
+    if (unit_is_timed())
+        assert_in_range(churn_rooms(20000), 0, 2 * among_few);
+}
+
 static void names_that_would_be_kept_are_limited(void **state)
 {
     (void)state; /* P-151 */
@@ -1064,6 +1123,7 @@ int main(void)
         cmocka_unit_test(malformed_messages_close_with_the_recorded_code),
         cmocka_unit_test(frames_are_judged_as_rfc_6455_says),
         cmocka_unit_test(joined_channels_are_limited),
+        cmocka_unit_test(a_message_finds_its_topic_among_many_as_fast_as_among_few),
         cmocka_unit_test(names_that_would_be_kept_are_limited),
         cmocka_unit_test(join_without_a_process_is_refused),
         cmocka_unit_test(messages_are_limited_in_length),
