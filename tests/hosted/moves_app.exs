@@ -219,8 +219,26 @@ defmodule Moves do
     :ok
   end
 
+  # Gives the endpoint a supervisor of its own.
+  def nest_endpoint do
+    :ok = Supervisor.terminate_child(Moves, Moves.Endpoint)
+    :ok = Supervisor.delete_child(Moves, Moves.Endpoint)
+    start = {Supervisor, :start_link, [[Moves.Endpoint], [strategy: :one_for_one]]}
+    {:ok, _} = Supervisor.start_child(Moves, %{id: :web, type: :supervisor, start: start})
+  end
+
+  # Another release's shutdown_func leaves this mark, and then calls the function that it has replaced.
+  def stop_as_another_release(reason) do
+    Process.put(:beamgate_drain_14329b06, :has_run)
+    {module, function} = :persistent_term.get(:replaced_shutdown_func)
+    apply(module, function, [reason])
+  end
+
   # Leaves at SIGTERM what the hook of another release leaves once it has waited. The newest hook runs first.
   def wait_as_another_release do
+    :persistent_term.put(:replaced_shutdown_func, Application.fetch_env!(:kernel, :shutdown_func))
+    Application.put_env(:kernel, :shutdown_func, {Moves, :stop_as_another_release})
+
     hook = fn
       _, {:in, {:notify, :sigterm}}, _ ->
         Application.put_all_env(beamgate_drain_14329b06: [has_waited: true, stops_at_sigterm: false])

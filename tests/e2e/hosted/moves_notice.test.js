@@ -102,6 +102,13 @@ for (const { what, elixir, forecast, advice, reason = forecast } of [
     reason: "a later child or another application has already stopped",
   },
   {
+    what: "a child after the endpoint's supervisor",
+    elixir: "Moves.nest_endpoint(); Supervisor.start_child(Moves, {Moves.Pause, 0})",
+    forecast: "children follow the endpoint: Moves.Pause",
+    advice: /list the endpoint last/,
+    reason: "a later child or another application has already stopped",
+  },
+  {
     what: "an application that stops earlier",
     elixir: "Moves.Late.start(0)",
     forecast: "applications have started after the endpoint's: late",

@@ -57,6 +57,17 @@ it("relay groups outlive the crashes of a lone worker, also after upgrades (R-89
   await change("delete_group", '"doomed"');
   await crashAndExpect("board", '"ann:active bob:active eve:pending"');
 
+  // The manual tells a member that is a process to join again.
+  await svc.run("Process.register(spawn(Process, :sleep, [:infinity]), :listener)");
+  const listen = () => svc.run(relay("lone", "join_group", '"board", "bob", Process.whereis(:listener)'));
+  await listen();
+  await crashAndExpect("board", '"ann:active bob:active eve:pending"');
+  await listen();
+  const request = '%{user_id: "ann", request_id: "r", args: %{"group_id" => "board", "message" => "welcome back"}}';
+  await svc.run(relay("lone", "handle_relay", `${request}, nil`));
+  const inbox = () => svc.run("Process.info(Process.whereis(:listener), :messages)");
+  await eventually(async () => /welcome back/.test(await inbox()), "the process gets the message");
+
   // These changes take more than a megabyte of the log, so it is compacted.
   await svc.run(`for _ <- 1..1800 do
     user = String.duplicate("x", 250)

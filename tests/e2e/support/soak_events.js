@@ -67,9 +67,19 @@ async function killWorkerUnderRun(gateway) {
   await eventually(async () => (await workers()).every(isSound), `${gateway.name} has a new worker`);
 }
 
+// No other gateway has the club's group, so a lone worker's successor can only find it in the log (R-8950).
+async function killWorkerWithGroup(client, gateway) {
+  const hasGroup = async () => (await ctl(gateway, "groups", "--json")).json?.some(({ group }) => group === "soak");
+  client.joinClub();
+  await eventually(hasGroup, `${gateway.name} has the club's group`);
+  await killWorkerUnderRun(gateway);
+  assert.ok(await hasGroup(), `a relay group outlives its worker\n${gateway.log(10)}`);
+  return true;
+}
+
 async function stopUnderRun(world, r) {
   const gateway = world.underRun.exit ? await world.startUnderRun() : world.underRun;
-  if (!POSIX) await killWorkerUnderRun(gateway);
+  if (!POSIX && !(await visit(world, r, gateway, {}, (client) => killWorkerWithGroup(client, gateway)))) return false;
   const stop = () => {
     gateway.stopping = true;
     gateway.process.kill("SIGTERM");
