@@ -181,7 +181,7 @@ static bool is_final(const struct api_call *c, const struct response *resp)
         return true;
     if (resp->can_retry || resp->failure == FAILURE_PRODUCER_GONE || resp->failure == FAILURE_UNSUPPORTED)
         return false;
-    return code == API_INTERNAL ? c->items > 0 : api_status(code) < 500;
+    return api_status(code) == 500 ? c->items > 0 : api_status(code) < 500;
 }
 
 static int on_response(void *owner, struct slice request_id, const struct response *resp, struct term_structs *structs)

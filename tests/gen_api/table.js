@@ -76,7 +76,7 @@ const results = [
   returns("improper_list", "[1 | 2]", NO_JSON),
   returns("deep_result", "Enum.reduce(1..300, 1, fn _, inner -> [inner] end)", {
     differs: "A result may be nested 255 levels deep; the library has no limit (E-2342).",
-    beamgate: fails(INTERNAL),
+    beamgate: fails("Result too large"),
   }),
   { name: "bare_value", does: "%{a: 1}" },
   { name: "bare_ok", does: ":ok" },

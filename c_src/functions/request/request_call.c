@@ -219,7 +219,7 @@ static const struct failure outcomes[] = {
     [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
     [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
                      .what = "the service node does not have the function; it may still be starting"},
-    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL,
+    [CALL_UNREAD] = {.kind = FAILURE_RESULT_SIZE,
                      .what = "the service node's answer is too large or of a kind that is not read"},
 };
 

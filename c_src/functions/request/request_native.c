@@ -32,8 +32,9 @@ bool native_run(const struct request *r, const struct asked *a, struct buf *resu
         .args = a->f.args,
     };
     const char *error = gw->native ? gw->native->run(gw->native->ctx, &call, result) : NULL;
+    bool is_too_large = error && strcmp(error, failure_rows[FAILURE_MESSAGE_SIZE].text) == 0;
     if (error)
-        *f = (struct failure){.kind = FAILURE_DENIED, .text = slice_str(error)};
+        *f = (struct failure){.kind = is_too_large ? FAILURE_MESSAGE_SIZE : FAILURE_DENIED, .text = slice_str(error)};
     else
         *f = (struct failure){.kind = gw->native ? FAILURE_INTERNAL : FAILURE_UNSUPPORTED};
     return gw->native && !error && buf_ok(result);

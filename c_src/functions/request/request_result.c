@@ -48,10 +48,10 @@ static bool encode_result(struct request *r, struct slice value)
     return wait_for_answer(r, call->commit(call->ctx, encoding_timeout_us(r), on_encoder_done, r->gw, r->self));
 }
 
-static void finish_unencoded(struct request *r, const char *why)
+static void finish_unencoded(struct request *r, enum failure_kind kind, const char *why)
 {
     exception_report_unencodable(r, why);
-    finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "result cannot be sent", .words = why});
+    finish_failure(r, &(struct failure){.kind = kind, .what = "result cannot be sent", .words = why});
 }
 
 /* The function has succeeded, so no outcome here counts against it or its node. */
@@ -65,11 +65,12 @@ static void on_structs_encoded(void *owner, uint64_t tag, enum call_outcome outc
         bool is_wrapped = encoding_take_result(r, value, &inner) || term_as_pair(value, "ok", &inner);
         finish_response(r, &(struct response){.result_term = is_wrapped ? inner : value});
     } else if (outcome == CALL_TIMEOUT) {
-        finish_unencoded(r, "its structs were not encoded within the function's timeout or hook_timeout");
+        finish_unencoded(r, FAILURE_INTERNAL,
+                         "its structs were not encoded within the function's timeout or hook_timeout");
     } else if (outcome == CALL_UNREAD) {
-        finish_unencoded(r, "it is larger than node.max_packet_bytes, or nested too deep");
+        finish_unencoded(r, FAILURE_RESULT_SIZE, "it is larger than node.max_packet_bytes, or nested too deep");
     } else {
-        finish_unencoded(r, "the encoding of its structs was cut off");
+        finish_unencoded(r, FAILURE_INTERNAL, "the encoding of its structs was cut off");
     }
 }
 
@@ -77,7 +78,7 @@ static void await_structs(struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     if (!wait_for_answer(r, call->await_encoding(call->ctx, encoding_timeout_us(r), on_structs_encoded)))
-        finish_unencoded(r, "the gateway cannot wait for the encoding of its structs");
+        finish_unencoded(r, FAILURE_INTERNAL, "the gateway cannot wait for the encoding of its structs");
 }
 
 void finish_value(struct request *r, struct slice value)

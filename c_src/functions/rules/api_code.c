@@ -44,6 +44,10 @@ enum api_code api_code_of(enum failure_kind kind)
     };
     if (kind == FAILURE_UNSUPPORTED || kind == FAILURE_DISABLED)
         return API_NOT_FOUND;
+    if (kind == FAILURE_RESULT_SIZE)
+        return API_RESULT_SIZE;
+    if (kind == FAILURE_MESSAGE_SIZE)
+        return API_EXHAUSTED;
     return kind == FAILURE_NO_USER ? API_UNAUTHENTICATED : by_class[failure_rows[kind].class];
 }
 

@@ -22,7 +22,8 @@
     X(DEADLINE, 504, "deadline_exceeded")                                                                              \
     X(EXISTS, 409, "already_exists")                                                                                   \
     X(PRECONDITION, 400, "failed_precondition")                                                                        \
-    X(UNPROCESSABLE, 422, "invalid_argument")
+    X(UNPROCESSABLE, 422, "invalid_argument")                                                                          \
+    X(RESULT_SIZE, 500, "resource_exhausted")
 
 enum api_code {
 #define X(id, status, code) API_##id,

@@ -34,6 +34,7 @@ extern const char *const request_result_name[REQUEST_RESULT_COUNT];
     X(RETRIES, UNAVAILABLE, false, "all retry attempts exhausted") \
     X(RESULT, INTERNAL, false, "Unexpected execution result") \
     X(ENCODER, INTERNAL, false, "result encoding failed") \
+    X(RESULT_SIZE, INTERNAL, false, "Result too large") /* or nested too deep */ \
     X(STREAM_TIMEOUT, TIMEOUT, false, "Stream timed out") \
     X(PRODUCER_GONE, INTERNAL, false, "Stream producer is gone") \
     X(UNAVAILABLE, UNAVAILABLE, true, "Service temporarily unavailable") /* nothing has run */ \
@@ -41,6 +42,7 @@ extern const char *const request_result_name[REQUEST_RESULT_COUNT];
     X(LIMITER_FULL, UNAVAILABLE, true, "Rate limit service unavailable") \
     X(UNDECODED, INVALID, false, "Invalid request") \
     X(ARGUMENTS, INVALID, false, "Request processing failed") \
+    X(MESSAGE_SIZE, INVALID, false, "Message too large") /* for a relay group */ \
     X(UNSUPPORTED, INVALID, false, "unsupported function") \
     X(DISABLED, INVALID, false, "disabled function") \
     X(NO_USER, DENIED, false, "Authentication required") \
@@ -64,6 +66,12 @@ struct failure_row {
     const char *text;
 };
 extern const struct failure_row failure_rows[FAILURE_KINDS];
+
+/* Returns the failure of a result whose conversion for a client has ended with rc. */
+static inline enum failure_kind failure_of_unsent(int rc)
+{
+    return rc == BG_ELIMIT ? FAILURE_RESULT_SIZE : FAILURE_INTERNAL;
+}
 
 /* The name of its class. */
 static inline const char *failure_class(enum failure_kind f)

@@ -103,7 +103,7 @@ describe("calls", () => {
     const small = await another("http_api: {path: /api}\nrequests: {max_result_bytes: 2000}");
     assertError(await post(small, "/api/kinds/sync", { v: "pid" }), 500, /^Internal Server Error$/);
     assert.match(await small.waitLine(/result cannot be sent.*sync/), /cannot encode a pid as JSON/);
-    assertError(await post(small, "/api/web/text", { bytes: 3000 }), 500, /^Internal Server Error$/);
+    assertError(await post(small, "/api/web/text", { bytes: 3000 }), 500, /^Result too large$/);
     assert.match(await small.waitLine(/result cannot be sent.*text/), /larger than requests.max_result_bytes/);
     await small.stop();
   });

@@ -61,7 +61,7 @@ describe("a function that returns more than a message may have", () => {
     for (const i of running)
       other.send(["1", `${i}`, "api:lobby", "api", { service: slow, request_type: "f", request_id: `${i}`, args: { ms: 3000 } }]);
     const { push } = await conn.call("f", { n: 70_000_000 }, { service: big }, 20000);
-    assert.deepEqual([push.error, push.can_retry], ["Internal Server Error", false]);
+    assert.deepEqual([push.error, push.code, push.can_retry], ["Result too large", "resource_exhausted", false]);
     for (const _ of running) {
       assert.equal((await other.recvJson(10000))[4].success, true);
       await other.recvJson();

@@ -257,7 +257,7 @@ it("has the node encode structs, and shows the result to the after hook", async 
 it("answers with an error what is no JSON or too large, and logs why", async () => {
   assert.equal((await conn.call("tuple", { n: N }, {}, WAIT)).push.error, "Internal Server Error");
   await gateway.waitLine(new RegExp(`cannot encode a tuple as JSON at result\\[${N}\\]`));
-  assert.equal((await conn.call("escapes", { n: 3400000 }, {}, WAIT)).push.error, "Internal Server Error");
+  assert.equal((await conn.call("escapes", { n: 3400000 }, {}, WAIT)).push.error, "Result too large");
   await gateway.waitLine(/larger than requests.max_result_bytes/);
   assert.equal(await kept(), 0);
 });

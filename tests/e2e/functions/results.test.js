@@ -120,7 +120,7 @@ for (const way of ["erpc", "batch", "rex", "spawn"])
     it("results of many megabytes arrive whole, or are an error (E-010)", async () => {
       for (const bytes of [8388400, 9000000, 40000000]) assert.equal((await call("big", { n: bytes })).result.length, bytes);
       const request_id = `shop-${n + 1}`;
-      assert.equal((await call("big", { n: 41000000 })).error, "Internal Server Error");
+      assert.equal((await call("big", { n: 41000000 })).error, "Result too large");
       const line = await eventually(() => gateway.lines.find((l) => l.includes(request_id)));
       assert.match(line, /requests\.max_result_bytes/);
       assert.equal((await call("s_user", { id: 1 })).success, true);
@@ -130,10 +130,10 @@ for (const way of ["erpc", "batch", "rex", "spawn"])
       const depth = (value) => (Array.isArray(value) ? 1 + depth(value[0]) : 0);
       for (const [name, most] of [["s_deep", 255], ["s_ok_deep", 254]]) {
         assert.equal(depth((await call(name, { n: most })).result), most);
-        assert.equal((await call(name, { n: most + 1 })).error, "Internal Server Error");
+        assert.equal((await call(name, { n: most + 1 })).error, "Result too large");
       }
       assert.equal((await call("s_long", { n: 2048 })).success, true);
-      assert.equal((await call("s_long", { n: 2049 })).error, "Internal Server Error");
+      assert.equal((await call("s_long", { n: 2049 })).error, "Result too large");
     });
 
     it("a field that names a function and is not known refuses the config (F-020)", async () => {

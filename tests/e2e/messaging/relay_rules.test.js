@@ -63,7 +63,8 @@ it("the clients of a deleted group are told, and are members of the next one (R-
 it("a picture goes through, and a message of 900 KB does not (R-024)", async () => {
   const ann = await enter(one, "ann", "sizes");
   assert.equal((await ann.ask("relay_msg", { message: "x".repeat(400000) })).success, true);
-  assert.equal((await ann.ask("relay_msg", { message: "x".repeat(900000) })).error, "Message too large");
+  const { error, code } = await ann.ask("relay_msg", { message: "x".repeat(900000) });
+  assert.deepEqual([error, code], ["Message too large", "resource_exhausted"]);
 });
 
 it("group_info says that it is cut, and one member gets only a share of it (R-075)", async () => {

@@ -332,7 +332,7 @@ static void an_answer_that_cannot_be_read_ends_only_its_request(void **state)
     fake_request(w, "1", ASK("f", "r", ""));
     fake_answer(w, 0, CALL_UNREAD, ":system_limit");
     assert_int_equal(w->calls, 1);
-    answer_has(w, INTERNAL);
+    answer_has(w, "\"error\":\"Result too large\"");
 }
 
 /* E-185: where nothing has run, and it can get better by itself, the client may try again */

@@ -50,6 +50,24 @@ static void no_node(struct fake_world *w)
     w->up[0] = NULL;
 }
 
+static struct fun_config *find_none(void *ctx, const struct config_db *db, struct slice service, struct slice type)
+{
+    (void)ctx, (void)db, (void)service, (void)type;
+    return NULL;
+}
+
+static const char *refuse_size(void *ctx, const struct native_call *call, struct buf *result)
+{
+    (void)ctx, (void)call, (void)result;
+    return "Message too large";
+}
+
+static void relay_refuses_size(struct fake_world *w)
+{
+    static const struct native_ops relay = {.find = find_none, .run = refuse_size};
+    gateway_set_native(w->gw, &relay);
+}
+
 static void no_user(struct fake_world *w)
 {
     w->session.user_id = SLICE_NONE;
@@ -106,6 +124,7 @@ static const struct {
     [FAILURE_RETRIES] = {"unavailable", false},
     [FAILURE_RESULT] = {"internal", false},
     [FAILURE_ENCODER] = {"internal", false},
+    [FAILURE_RESULT_SIZE] = {"internal", false},
     [FAILURE_STREAM_TIMEOUT] = {"timeout", false},
     [FAILURE_PRODUCER_GONE] = {"internal", false},
     [FAILURE_UNAVAILABLE] = {"unavailable", true},
@@ -113,6 +132,7 @@ static const struct {
     [FAILURE_LIMITER_FULL] = {"unavailable", true},
     [FAILURE_UNDECODED] = {"invalid_request", false},
     [FAILURE_ARGUMENTS] = {"invalid_request", false},
+    [FAILURE_MESSAGE_SIZE] = {"invalid_request", false},
     [FAILURE_UNSUPPORTED] = {"invalid_request", false},
     [FAILURE_DISABLED] = {"invalid_request", false},
     [FAILURE_NO_USER] = {"permission_denied", false},
@@ -138,7 +158,7 @@ static const struct way {
     {"a function that raises", FAILURE_INTERNAL, "", CALL_EXIT, .value = "{:boom, []}"},
     {"a returned error", FAILURE_INTERNAL, "", CALL_RETURN, .value = "{:error, :no}"},
     {"no JSON", FAILURE_INTERNAL, "", CALL_RETURN, .value = "[{1, 2}]"},
-    {"an answer that is too large", FAILURE_INTERNAL, "", CALL_UNREAD, .value = NULL},
+    {"an answer that is too large", FAILURE_RESULT_SIZE, "", CALL_UNREAD, .value = NULL},
     {"a tuple", FAILURE_RESULT, "", CALL_RETURN, .value = "{:maybe, 1}"},
     {"a call that times out", FAILURE_TIMEOUT, "", CALL_TIMEOUT, .value = NULL},
     {"an async one", FAILURE_TIMEOUT, ", response_type: :async", CALL_TIMEOUT, .value = NULL},
@@ -158,6 +178,8 @@ static const struct way {
     {"not decodable", FAILURE_UNDECODED, "", CALL_RETURN, .in_telemetry = true, .type = ""},
     {"a missing argument", FAILURE_ARGUMENTS, ", arg_types: %{\"a\" => :string}, arg_orders: [\"a\"]", CALL_RETURN,
      .value = NULL},
+    {"a large relay message", FAILURE_MESSAGE_SIZE, ", mfa: {Beamgate.Relay, :send, []}", CALL_RETURN,
+     .before = relay_refuses_size},
     {"no user", FAILURE_NO_USER, "", CALL_RETURN, .before = no_user},
     {"a role", FAILURE_DENIED, ", check_permission: {:role, [\"admin\"]}", CALL_RETURN, .value = NULL},
     {"a callback's no", FAILURE_DENIED, CALLBACK, CALL_RETURN, .value = "false"},
