@@ -51,6 +51,11 @@ async function startPage({ old, gateway }) {
   return { page };
 }
 
+async function checkWaitsForPages(node) {
+  const isOwner = "{:dictionary, keys} <- [Process.info(pid, :dictionary)], {:beamgate_pages_warden, _} <- keys";
+  assert.equal(await node.run(`for pid <- Process.list(), ${isOwner}, do: :waits`), "[:waits]");
+}
+
 // The client's channel must still be in its terminate/2, and get to the end of it.
 async function checkSavesDraft(node, { writers: [writer] }) {
   assert.equal(await node.run("Moves.waiting(:draft)"), "1");
@@ -188,6 +193,7 @@ it("but if something has stopped, they close before the wait for pages (H-7208)"
   old.process.kill("SIGTERM");
   await movedTo(clients, next);
   checkClosed(clients);
+  await checkWaitsForPages(old);
   await openSoon(old, "page");
   assert.equal((await page).body, "done");
   await old.exited;
@@ -200,8 +206,7 @@ it("by default they close before the wait for pages too, as with Phoenix alone (
   old.process.kill("SIGTERM");
   await movedTo(clients, next);
   checkClosed(clients);
-  const isOwner = "{:dictionary, keys} <- [Process.info(pid, :dictionary)], {:beamgate_pages_warden, _} <- keys";
-  assert.equal(await old.run(`for pid <- Process.list(), ${isOwner}, do: :waits`), "[:waits]");
+  await checkWaitsForPages(old);
   await openSoon(old, "page");
   assert.equal((await page).body, "done");
   await old.exited;

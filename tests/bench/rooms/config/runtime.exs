@@ -1,7 +1,13 @@
 import Config
 
 config :logger, level: :error
-config :rooms, Rooms.Repo, socket_dir: System.get_env("ROOMS_DATABASE"), username: "shop", database: "postgres"
+
+# A slow disk would hold up the tasks that insert jobs, and they end with their node.
+config :rooms, Rooms.Repo,
+  socket_dir: System.get_env("ROOMS_DATABASE"),
+  username: "shop",
+  database: "postgres",
+  parameters: [synchronous_commit: "off"]
 
 config :rooms, Rooms.Endpoint,
   adapter: Bandit.PhoenixAdapter,
