@@ -135,7 +135,8 @@ async function play(run, askCrowd, front, scene) {
   let target = entry;
   const link = await slowLink(() => target.port, ROUND_TRIP_MS);
   const channels = await joinWriters(link, entry, askCrowd, scene);
-  const paced = await Promise.all(Array.from({ length: scene.paced }, () => join(() => link.port, "idle", {}, "/paced")));
+  const joinPaced = () => join(() => link.port, "idle", {}, "/paced");
+  const paced = await Promise.all(Array.from({ length: scene.paced }, joinPaced));
   const busy = scene.busyMs && (await joinOn(channels[0].socket, "idle"));
   if (scene.hasConsole) await httpGet(old.port, "/console");
   target = await startNext();
