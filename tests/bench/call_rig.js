@@ -61,8 +61,8 @@ function inTurns(servers, service, args, rounds = ROUNDS) {
   );
 }
 
-async function startService(run) {
-  const service = await run.beam("bench_service");
+async function startService(run, flags = "") {
+  const service = await run.beam("bench_service", { flags });
   await service.run(`{:ok, m, code} = :compile.file(~c"${__dirname}/bench_service.erl", [:binary])
     :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
   return service;

@@ -1,5 +1,6 @@
 // `make bench ONLY=exposed`: what the code of `@expose` adds to a call of five arguments, beside a hand-written
 // FunConfig on the same node. That includes the call's span, whose events go to a stand-in without handlers.
+// Longer calls also wake a second scheduler, whose cost SCHEDULERS=1 leaves out.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const { ROOT } = require("../e2e/harness");
@@ -8,7 +9,7 @@ const { ROUNDS, certificate, inTurns, measure, median, publish, startBeamgate, s
 const ADDED_MAX_US = 8;
 
 measure(async (run) => {
-  const service = await startService(run);
+  const service = await startService(run, process.env.SCHEDULERS && `+S ${process.env.SCHEDULERS}`);
   execFileSync("erlc", ["+debug_info", "-o", run.dir, `${__dirname}/bench_service.erl`]);
   const macro = ["service.ex", "service"].map((name) => `${ROOT}/erl_src/lib/beamgate/${name}`);
   execFileSync("elixirc", ["-pa", run.dir, "-o", run.dir, ...macro, `${__dirname}/bench_exposed.ex`]);

@@ -8,6 +8,8 @@ const { LINUX_ONLY, Run, SANITIZED, config, eventually } = require("../harness")
 const { post } = require("../support/http_client");
 
 const CLIENTS = 16;
+// glibc itself returns the end of the heap once 32 MiB of it are free, so the slow clients hold less.
+const SLOW_CLIENTS = 4;
 const BYTES = 3000000;
 const OPEN_SOCKET = `\
   - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}`;
@@ -41,12 +43,12 @@ it("so does the memory that slow clients have held through the first pass (W-014
   const body = JSON.stringify({ n: BYTES });
   const request = "POST /api/user_service/text HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n" +
     `Content-Length: ${body.length}\r\n\r\n${body}`;
-  const sockets = Array.from({ length: CLIENTS }, () => net.connect(gateway.port, "127.0.0.1").pause());
+  const sockets = Array.from({ length: SLOW_CLIENTS }, () => net.connect(gateway.port, "127.0.0.1").pause());
   for (const socket of sockets) socket.write(request.repeat(3));
-  await eventually(() => grownKb() > 20000, "the results wait for their clients");
+  await eventually(() => grownKb() > 8000, "the results wait for their clients");
   const since = Date.now();
   await eventually(() => Date.now() - since > 6000, "the first pass is over");
-  assert.ok(grownKb() > 8000, `only ${grownKb()} KB are still held`);
+  assert.ok(grownKb() > 6000, `only ${grownKb()} KB are still held`);
   for (const socket of sockets) socket.destroy();
   await eventually(() => grownKb() < 4000, "the memory has returned");
 });
