@@ -42,7 +42,7 @@ rounds=${rounds:-${ROUNDS:-5}}
 only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
 if [ "$only" = costs ] || [ "$only" = performance ]; then
     export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
-    [ "$only" = costs ] || only="deploys overload wake_ups scale"
+    [ "$only" = costs ] || only="deploys overload"
     only="$only gen_api records messages guide pages"
 fi
 [ -z "${ELIXIR_BIN:-}" ] || PATH=$ELIXIR_BIN:$PATH
