@@ -441,18 +441,16 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
 
 static void send_message(struct channel *ch, bool wants_position, struct message *msg)
 {
-    const bool is_unreadable =
-        msg->kind == MESSAGE_BINARY && client_polls(ch->socket) && !ch->socket->config->polls_binary;
-    if (is_unreadable || client_is_locked_out(ch->socket))
+    if (client_is_locked_out(ch->socket))
         return;
+    const bool is_unreadable = msg->kind == MESSAGE_BINARY && !client_reads_binary(ch->socket);
     enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
-    struct shared_frames *frames = message_frames(msg, v, wants_position);
-    const bool is_broadcast = msg->kind == MESSAGE_BROADCAST;
+    struct shared_frames *frames = is_unreadable ? NULL : message_frames(msg, v, wants_position);
     if (msg->kind == MESSAGE_PUSH)
         push(ch, msg->event.len ? msg->event : result_event(ch), msg->payload, frames);
     else if (frames)
         transport_share(ch->socket->transport, frames);
-    else if (is_broadcast && ch->config->broadcasts && channel_member(ch)->of) /* too large as TOON, or no memory */
+    else if (ch->config->broadcasts && channel_member(ch)->of) /* unreadable, too large as TOON, or no memory */
         topics_lose_member(&ch->socket->px->topics, channel_member(ch));
 }
 

@@ -148,6 +148,11 @@ static inline bool client_polls(const struct phoenix_socket *s)
     return s->transport->ops->tcp(s->transport) < 0;
 }
 
+static inline bool client_reads_binary(const struct phoenix_socket *s)
+{
+    return client_serializer(s) != SERIALIZER_V1 && (!client_polls(s) || s->config->polls_binary);
+}
+
 /* Tells whether its token has expired and it gets nothing but the answers to its running calls (P-086). */
 static inline bool client_is_locked_out(const struct phoenix_socket *s)
 {

@@ -69,7 +69,7 @@ static enum progress go_on(struct replay *r)
         return IS_OVER;
     struct transport *t = ch->socket->transport;
     const struct history *h = topics_history(channel_member(ch));
-    for (; n < MESSAGES_AT_ONCE && bytes < BYTES_AT_ONCE; n++) {
+    for (; n < MESSAGES_AT_ONCE && bytes < BYTES_AT_ONCE && !channel_member(ch)->lost; n++) {
         room = has_room(t);
         m = room ? next_message(r, h, &lost) : NULL;
         if (!m)
@@ -161,6 +161,17 @@ static struct replay *replay_new(struct channel *ch, uint64_t after)
     return r;
 }
 
+/* A replay that ended the channel would be asked for again by each join. */
+static bool can_replay(const struct channel *ch, const struct history *h, uint64_t after)
+{
+    if (client_reads_binary(ch->socket))
+        return true;
+    for (const struct message *m = history_after(h, after); m; m = history_next(h, m))
+        if (m->kind == MESSAGE_BINARY)
+            return false;
+    return true;
+}
+
 struct recovery recovery_find(struct channel *ch, struct slice recover)
 {
     struct phoenix *px = ch->socket->px;
@@ -176,12 +187,15 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
         r.recovered = history_find_last(h, text, &r.missed);
     else
         r.recovered = r.comes_back && history_find(h, text, &r.missed);
+    r.recovered = r.recovered && can_replay(ch, h, r.missed.after);
     if (r.recovered && history_after(h, r.missed.after)) {
         r.replay = replay_new(ch, r.missed.after);
         r.recovered = r.replay;
     }
     if (!r.recovered && ch->config->history_last_only)
         r.stale = history_last(h);
+    if (r.stale && r.stale->kind == MESSAGE_BINARY && !client_reads_binary(ch->socket))
+        r.stale = NULL;
     if (r.comes_back)
         metric_inc(px->metrics, r.recovered ? METRIC_RECOVERIES : METRIC_RECOVERIES_FAILED);
     r.position = r.recovered ? r.missed.position : histories_begin(&px->topics.histories);

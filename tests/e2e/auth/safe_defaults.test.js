@@ -23,6 +23,7 @@ sockets:
     user_id_param: user_id
     channels:
       - {topic: "list:*", broadcasts: true}
+      - {topic: "kept:*", broadcasts: true, history: {size: 10}}
       - {topic: "private:*"}
       - {topic: "heard:*", broadcasts: true, relay: {group: "{topic_rest}"}}
       - {topic: "seen:*", relay: {group: "{topic_rest}"}}
@@ -162,6 +163,25 @@ it("a socket that needs no token refuses a domain that a stranger may have point
     assert.equal(await statusFor(topics, `http://${host}`), 101, host);
   assert.equal(await statusFor(topics, "https://shop.test"), 101);
   assert.equal(await statusFor(logins, "http://shop.test", { authorization: `Bearer ${jwt(claims())}` }), 101);
+});
+
+it("a binary broadcast ends the channel of a client that cannot read it, and is not replayed (B-8700)", async () => {
+  const old = await Conn.open(topics, "user_id=u1&vsn=1.0.0");
+  const other = await (await Conn.open(topics)).join("kept:1");
+  const join = async (recover) => {
+    old.send({ topic: "kept:1", event: "phx_join", payload: { recover }, ref: "1" });
+    return (await old.recvJson()).payload.response;
+  };
+  const { position } = await join("");
+  await broadcast("kept:1", "bytes", "{:binary, <<255>>}");
+  await broadcast("kept:1", "behind the gap");
+  assert.equal((await old.recvJson()).event, "phx_error");
+  assert.ok(Buffer.isBuffer(await other.recv()));
+  assert.equal((await other.recvJson())[3], "behind the gap");
+  assert.equal((await join(position)).recovered, false);
+  await broadcast("kept:1", "next");
+  assert.equal((await old.recvJson()).event, "next");
+  await Promise.all([old.close(), other.close()]);
 });
 
 describe("a large broadcast (B-8700)", () => {

@@ -64,7 +64,7 @@ it("it gets the same bytes as on the own port (L-060)", OWN_PORT, async (t) => {
   await echoesBytes(t, await run.gateway(shared.replace(/^pubsub.*/m, ""), { name: "compared" }));
 });
 
-it("binary broadcasts on the gateway's own topics are left out without long_poll_binary (L-060)", async (t) => {
+it("a binary broadcast on the gateway's own topic ends the channel without long_poll_binary (L-060)", async (t) => {
   const pollers = ["own", "socket"].map((path) => new Poller(gateway, "vsn=2.0.0", `/${path}/longpoll`));
   t.after(() => pollers.forEach((poller) => poller.close()));
   for (const poller of pollers) await (await poller.open()).join();
@@ -73,10 +73,10 @@ it("binary broadcasts on the gateway's own topics are left out without long_poll
   const frames = async (poller) => {
     const all = [];
     while (typeof all.at(-1) !== "string") all.push(...(await poller.request("GET")).json.messages);
-    return all.slice(0, -1);
+    return all.map((frame) => frame.binary ?? JSON.parse(frame)[3]);
   };
   const binary = Buffer.from("\x02\x09\x01api:lobbye\xff", "latin1").toString("base64");
-  assert.deepEqual(await Promise.all(pollers.map(frames)), [[{ binary }], []]);
+  assert.deepEqual(await Promise.all(pollers.map(frames)), [[binary, "text"], ["phx_error"]]);
 });
 
 // Compiles the stand-in's long polling again, from a source that this pipe has changed.

@@ -170,11 +170,11 @@ describe("a broadcast", () => {
       for (let i = 1; i <= 30; i++) assert.deepEqual((await conn.recvJson())[4], i % 3 === 0 ? { u: { id: i } } : { i });
   });
 
-  it("of bytes is a binary frame for V2, and nothing for V1 (P-033, B-302)", async () => {
+  it("of bytes is a binary frame for V2, and phx_error for V1 (P-033, B-302)", async () => {
     const old = await listener(one, "news:1", "user_id=u1&vsn=1.0.0");
     await svc.run(`TestPubSub.broadcast("news:1", "b", {:binary, <<1, 2, 255>>})`);
     for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recv(), Buffer.from("\x02\x06\x01news:1b\x01\x02\xff", "latin1"));
-    assert.deepEqual(await old.fence(), []);
+    assert.equal((await old.recvJson()).event, "phx_error");
     await old.close();
   });
 
