@@ -268,11 +268,6 @@ bool edge_port_has_tls(const struct edge *ed, uint16_t port)
     return false;
 }
 
-void socket_config_default(struct socket_config *c)
-{
-    *c = (struct socket_config){0};
-}
-
 void http_poll_answer(struct http_response *res, unsigned status)
 {
     res->status = status;
