@@ -73,7 +73,7 @@ EI_LIBS = $(EI_LDFLAGS) -L$(ERL_INTERFACE)/lib -lei
 LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = $(SYSTEM_LDFLAGS) $(SAN) $(LDFLAGS)
 
-REQUEST := functions/request $(addprefix functions/request/,record checks admission nodes answer report)
+REQUEST := $(addprefix functions/request/,record report quotas load nodes checks answer) functions/request
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := system base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes $(REQUEST) functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \

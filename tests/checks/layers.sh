@@ -25,7 +25,7 @@ FNR == 1 {
     # The server and its sub-folders are one layer, and include each other.
     if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|fleet|credentials|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
     # So are functions/request and its sub-folders.
-    if (own ~ /^functions\/request/ && header ~ /^(\.\.\/)?((record|checks|admission|nodes|answer|report)\/)?[^\/]*$/) {
+    if (own ~ /^functions\/request/ && header ~ /^(\.\.\/)?((record|report|quotas|load|nodes|checks|answer)\/)?[^\/]*$/) {
         to[edges] = folder(FILENAME) "/" header
         sub(/[^\/]*\/\.\.\//, "", to[edges])
         next

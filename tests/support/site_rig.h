@@ -9,7 +9,7 @@
 
 #include "c_src/edge/edge_internal.h"
 #include "c_src/edge/phoenix_internal.h"
-#include "c_src/functions/request/request_report.h"
+#include "c_src/functions/request/report/request_report.h"
 #include "c_src/hosted/frames.h"
 #include "c_src/hosted/outcome.h"
 #include "c_src/pages/page.h"

@@ -1,9 +1,9 @@
 /* request_live.c: see request_live.h. */
 #include "request_live.h"
 
+#include "answer/request_interrupt.h"
 #include "nodes/request_silence.h"
-#include "record/request_interrupt.h"
-#include "request_share.h"
+#include "quotas/request_share.h"
 
 /* Change streams (twins) may fill 90% of a client's in-flight limit, and background calls 95%. The rest is kept for the
  * user's own calls. Streams get less, so that the background calls which they trigger still find room. */

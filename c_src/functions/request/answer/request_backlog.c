@@ -18,7 +18,7 @@
 
 #include <stdlib.h>
 
-#include "../request_share.h"
+#include "../quotas/request_share.h"
 #include "base/blob.h"
 #include "request_large.h"
 

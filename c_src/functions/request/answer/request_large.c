@@ -14,9 +14,9 @@
 
 #include <stdlib.h>
 
+#include "../quotas/request_pace.h"
 #include "../record/request_wait.h"
 #include "base/blob.h"
-#include "request_pace.h"
 #include "request_structs.h"
 
 struct large {

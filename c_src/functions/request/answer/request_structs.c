@@ -9,8 +9,8 @@
  */
 #include "request_structs.h"
 #include "../nodes/request_nodes.h"
+#include "../quotas/request_share.h"
 #include "../record/request_wait.h"
-#include "../request_share.h"
 #include "functions/rules/node_json.h"
 #include "request_backlog.h"
 #include "request_encoding.h"

@@ -5,8 +5,8 @@
 #include "request_raised.h"
 
 #include "../answer/request_encoding.h"
+#include "../quotas/request_share.h"
 #include "../record/request_wait.h"
-#include "../request_share.h"
 #include "base/text.h"
 
 static bool read_exception(struct slice reason, struct slice *exception)

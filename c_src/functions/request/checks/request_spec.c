@@ -13,15 +13,15 @@
 #include <stdlib.h>
 
 #include "../answer/request_error.h"
+#include "../nodes/request_link.h"
 #include "../nodes/request_nodes.h"
+#include "../record/request_exposed.h"
 #include "../record/request_wait.h"
-#include "../request_link.h"
-#include "../request_report.h"
+#include "../report/request_report.h"
 #include "base/text.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/breaker.h"
-#include "request_exposed.h"
 
 enum {
     RENEW_US = 5000000,

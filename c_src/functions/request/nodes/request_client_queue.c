@@ -15,7 +15,7 @@
 
 #include <stdlib.h>
 
-#include "../admission/request_queue.h"
+#include "../quotas/request_queue.h"
 #include "../record/request_wait.h"
 #include "base/log.h"
 #include "request_node_timer.h"

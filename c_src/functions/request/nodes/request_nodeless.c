@@ -1,15 +1,15 @@
 /* request_nodeless.c: see request_nodeless.h. */
 #include "request_nodeless.h"
 
+#include "../quotas/request_share.h"
 #include "../record/request_wait.h"
+#include "../report/request_report.h"
 #include "../request_call.h"
-#include "../request_link.h"
-#include "../request_report.h"
-#include "../request_share.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/rules/breaker.h"
 #include "request_choice.h"
 #include "request_client_queue.h"
+#include "request_link.h"
 #include "request_node_queue.h"
 #include "request_nodes.h"
 

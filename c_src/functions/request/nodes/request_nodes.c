@@ -1,9 +1,9 @@
 /* request_nodes.c: see request_nodes.h. Collects the facts for route_decide(), and carries out its decision. */
 #include "request_nodes.h"
 
-#include "../checks/request_code.h"
 #include "../record/request_wait.h"
-#include "../request_link.h"
+#include "request_code.h"
+#include "request_link.h"
 
 enum { ACKNOWLEDGED_WAIT_MS = 30000 };
 

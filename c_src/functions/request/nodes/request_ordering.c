@@ -1,7 +1,7 @@
 /* request_ordering.c: see request_ordering.h. */
 #include "request_ordering.h"
 
-#include "request_balance.h"
+#include "../load/request_balance.h"
 #include "request_keyed.h"
 #include "request_nodes.h"
 #include "request_silence.h"

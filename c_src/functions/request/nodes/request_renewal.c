@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
+#include "../checks/request_hook.h"
 #include "../record/request_state.h"
-#include "../request_hook.h"
 #include "request_nodes.h"
 
 /* What the call had before the renewal, so that it can be restored. */

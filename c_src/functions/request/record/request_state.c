@@ -13,7 +13,7 @@
  */
 #include "request_state.h"
 
-#include "../request_hook.h"
+#include "../checks/request_hook.h"
 
 #define TO(state) [REQUEST_##state] = true
 #define ENDS TO(ANSWERING), TO(FREE)

@@ -2,7 +2,7 @@
  * request_exception.c: logs the exception that a function has raised, and sends it to the function's node so that the
  * application's Logger reports it (E-209).
  */
-#include "../request_report.h"
+#include "request_report.h"
 
 enum { REPORTS_PER_S = 20, REASON_BYTES_MAX = 256 * 1024, FRAME_MAX = 300 };
 

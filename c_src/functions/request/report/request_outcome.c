@@ -1,5 +1,5 @@
 /* request_outcome.c: counts how requests end, as input for the health checks (O-162). */
-#include "../request_report.h"
+#include "request_report.h"
 
 #include "base/outcomes.h"
 

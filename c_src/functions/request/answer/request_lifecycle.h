@@ -1,0 +1,25 @@
+/*
+ * request_lifecycle.h: allocates the record (struct request) of a new request, and ends requests. Every request ends
+ * through request_finish().
+ */
+#ifndef BEAMGATE_REQUEST_LIFECYCLE_H
+#define BEAMGATE_REQUEST_LIFECYCLE_H
+
+#include "../record/request_record.h"
+
+/* Returns a record for a new request whose payload has `bytes` bytes. If a limit is reached or memory runs out, returns
+ * gateway.spare instead: a record without a handle, which only serves to send the refusal. */
+struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
+                             const struct session *who, size_t bytes);
+/* Ends the request, which may start queued requests. The caller must have sent the final answer, unless the client has
+ * gone. If the function is still running on its node, the record lives on in the state REQUEST_ABANDONED. */
+void request_finish(struct request *r);
+/* Frees a request in REQUEST_ABANDONED once its call on the node has ended. This may start queued requests. */
+void request_end_abandoned(struct request *r);
+/* Cancels the request's pending call to a node, if it has one. That may be the call of its function, or of a hook,
+ * callback or encoder. */
+void request_cancel_call(struct request *r);
+/* Frees all requests without answering them. */
+void requests_free(struct gateway *gw);
+
+#endif
