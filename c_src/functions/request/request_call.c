@@ -7,36 +7,27 @@
  */
 #include "request_call.h"
 
+#include "answer/request_answer.h"
+#include "answer/request_error.h"
+#include "answer/request_held.h"
+#include "answer/request_lifecycle.h"
+#include "answer/request_result.h"
+#include "answer/request_stream.h"
+#include "answer/request_structs.h"
 #include "base/backoff.h"
+#include "checks/request_admit.h"
+#include "checks/request_spec.h"
 #include "cluster/discovery/node_exports.h"
 #include "codec/exit_reason.h"
 #include "functions/rules/breaker.h"
-#include "checks/request_admit.h"
-#include "answer/request_answer.h"
 #include "load/request_balance.h"
-#include "checks/request_caller.h"
-#include "nodes/request_choice.h"
-#include "nodes/request_client_queue.h"
-#include "answer/request_encoding.h"
-#include "answer/request_error.h"
-#include "answer/request_fate.h"
-#include "answer/request_held.h"
-#include "answer/request_kept.h"
-#include "nodes/request_keyed.h"
-#include "answer/request_lifecycle.h"
-#include "nodes/request_link.h"
-#include "nodes/request_nodeless.h"
-#include "nodes/request_nodes.h"
-#include "nodes/request_pin.h"
-#include "nodes/request_refresh.h"
-#include "nodes/request_renewal.h"
-#include "report/request_report.h"
-#include "answer/request_result.h"
+#include "nodes/node_wait.h"
+#include "nodes/request_ordering.h"
+#include "nodes/request_releases.h"
 #include "quotas/request_share.h"
-#include "checks/request_spec.h"
 #include "record/request_state.h"
-#include "answer/request_stream.h"
-#include "record/request_wait.h"
+#include "report/request_report.h"
+#include "request_info.h"
 
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
@@ -68,12 +59,6 @@ static void finish_result(struct request *r, struct slice value)
         stream_called(r, value);
     else
         finish_value(r, value);
-}
-
-/* A stream has no other round, since its producer may be at work. */
-bool call_has_round_left(const struct request *r)
-{
-    return r->fc->retry_mode != RETRY_NONE && r->tries.round < r->fc->retry_count && !request_has_stream(r);
 }
 
 /* Pauses before the next round. False when no round is left, or the retry would compete with first tries (E-241). */
@@ -118,30 +103,13 @@ static bool is_nowhere(const struct request *r)
     return now - r->fc->lacked_since_us >= STARTING_US;
 }
 
-static void show_loss_in_health(const struct request *r, const char *why)
-{
-    r->gw->last_lost = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why};
-    slice_cstr(r->fc->service, r->gw->last_lost.service, sizeof(r->gw->last_lost.service));
-}
-
-void call_note_lost(const struct request *r, const char *why)
-{
-    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
-    show_loss_in_health(r, why ? why : "it was refused");
-}
-
-const struct lost_call *gateway_last_lost_call(const struct gateway *gw)
-{
-    return &gw->last_lost;
-}
-
 /* Where nothing has run the client may try again. */
 static void finish_last_round(struct request *r, const struct failure *last)
 {
     if (request_is_promised(r) && !r->tries.this_round.has_run)
         call_note_lost(r, last->what);
     else if (request_is_promised(r) && last->kind == FAILURE_NODE_LOST && !answer_is_heard(r))
-        show_loss_in_health(r, "their node went away while they ran, so they may not have finished");
+        call_note_cut_off(r, "their node went away while they ran, so they may not have finished");
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;

@@ -7,11 +7,6 @@
 /* Takes over a request that has passed its checks: waits for free slots, calls the function, and answers. The request
  * may have ended by the time this returns. */
 void call_begin(struct request *r);
-/* Returns whether the FunConfig's `retry` setting allows another round of attempts. */
-bool call_has_round_left(const struct request *r);
-/* Counts an acknowledged call that will never run, and records the reason for the health checks. `why` must be a string
- * constant or NULL. */
-void call_note_lost(const struct request *r, const char *why);
 /* Is called when a node's circuit breaker opens or closes. Implements breaker_options.changed; ctx is the gateway. */
 void call_breaker_changed(void *ctx, struct slice node, bool open);
 

@@ -8,14 +8,14 @@
  */
 #include "request_after.h"
 
-#include "functions/rules/permission.h"
 #include <stdlib.h>
 
-#include "../record/request_exposed.h"
 #include "../checks/request_hook.h"
-#include "../report/request_report.h"
+#include "../record/request_exposed.h"
+#include "../record/request_state.h"
 #include "../record/request_terms.h"
-#include "../record/request_wait.h"
+#include "../report/request_report.h"
+#include "functions/rules/permission.h"
 
 struct after_hook {
     struct list all;

@@ -9,19 +9,15 @@
  */
 #include "request_answer.h"
 
-#include "request_after.h"
-#include "request_encoding.h"
-#include "request_fate.h"
-#include "request_held.h"
-#include "request_large.h"
-#include "request_lifecycle.h"
-#include "../request_live.h"
 #include "../quotas/request_pace.h"
-#include "../report/request_report.h"
 #include "../quotas/request_share.h"
+#include "../record/request_exposed.h"
 #include "../record/request_state.h"
+#include "../report/request_report.h"
+#include "request_after.h"
+#include "request_held.h"
+#include "request_lifecycle.h"
 #include "request_structs.h"
-#include "../record/request_wait.h"
 
 static const struct response *with_type(const struct request *r, const struct response *resp, struct response *typed)
 {
@@ -406,7 +402,8 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
     finish_response(r, &resp);
 }
 
-void finish_at_once(struct request *r, const struct failure *f)
+/* Like finish_failure(), but never waits. The after hook is still called with the answer, but cannot change it. */
+static void finish_at_once(struct request *r, const struct failure *f)
 {
     const struct response resp = response_to(r, f, f->text);
     request_enter(r, REQUEST_ANSWERING);
@@ -483,4 +480,15 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
     }
     finish_with_text(r, f, buf_slice(&text));
     buf_fini(&text);
+}
+
+void request_interrupt(struct gateway *gw, handle_t request, const struct failure *f)
+{
+    struct request *r = request_find(gw, request);
+    if (!r || request_is(r, REQUEST_ABANDONED))
+        return;
+    if (!f)
+        request_finish(r);
+    else if (!request_is(r, REQUEST_ANSWERING))
+        finish_at_once(r, f);
 }

@@ -27,13 +27,17 @@ void answer_hold(struct request *r, enum held_kind kind, struct slice bytes);
 void finish_response(struct request *r, const struct response *resp);
 /* Logs the failure, and sends the client the error that f->ending selects. */
 void finish_failure(struct request *r, const struct failure *f);
-/* Like finish_failure(), but never waits. The after hook is still called with the answer, but cannot change it. */
-void finish_at_once(struct request *r, const struct failure *f);
 /* Like finish_failure(), but the client's error also has as much of `reason` as the configuration allows (E-201,
  * E-204). */
 void finish_detailed(struct request *r, const struct failure *f, struct slice reason, enum detail from);
 /* Answers a request that was rejected before it could run. The client gets a push with the error, and a reply with the
  * status "error" (E-003, E-007, E-008). */
 void finish_not_run(struct request *r, struct failure f);
+
+/* The only way to end a request from outside the pipeline (E-218). Ends the request at once, whatever it waits for. The
+ * client is sent the failure f, or nothing more if f is NULL. If the function is still running on a node, the call
+ * counts against the limits until it returns (E-217). Does nothing if the request has already ended. If the final
+ * answer is already on its way, f does not replace it. */
+void request_interrupt(struct gateway *gw, handle_t request, const struct failure *f);
 
 #endif

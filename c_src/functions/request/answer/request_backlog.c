@@ -2,7 +2,7 @@
  * request_backlog.c: the messages of a stream that cannot be forwarded yet (E-154). There are three reasons: the
  * stream's first call has not returned, an earlier message waits for its JSON, or the client reads more slowly than the
  * producer sends. In PhoenixGenApi such messages would wait in a process's mailbox. Only the producer of an @expose
- * stream is slowed down (request_credit.c).
+ * stream is slowed down, by credit.
  *
  * A backlog is a chain of blocks, each of which is freed once it has been forwarded. Its memory counts against its
  * client's quota. A large message is not copied: it gets a block that refers to the packet in which it came.
@@ -17,10 +17,10 @@
 #include "request_backlog.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "../quotas/request_share.h"
 #include "base/blob.h"
-#include "request_large.h"
 
 enum {
     /* A new block is as large as the whole backlog so far, but between BLOCK_FIRST and BLOCK_MAX bytes. */
@@ -31,6 +31,12 @@ enum {
     TURN_BYTES = 512 * 1024, /* how much all backlogs may send in one iteration of the event loop */
     FRAME_BYTES = 128,       /* the overhead that is counted for each message on top of its size */
     LOOK_AGAIN_US = 5000
+};
+
+/* The producer of a stream must ask for credit, in bytes, before it sends more. This counts its requests. */
+struct credit_account {
+    uint64_t queued; /* the sum of the credit requests that wait in the backlog */
+    uint64_t owed;   /* the credit that has not been granted yet; less than `queued` if some was granted early */
 };
 
 struct block {
@@ -83,11 +89,6 @@ size_t backlog_weight(const struct request *r)
     return r->backlog->weight + r->backlog->ahead.counts.cap + r->backlog->ahead.json.cap;
 }
 
-size_t backlog_bytes(const struct request *r)
-{
-    return r->backlog->bytes;
-}
-
 bool backlog_has_room(const struct request *r, size_t bytes)
 {
     size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
@@ -102,11 +103,6 @@ bool backlog_has_end(const struct request *r)
 struct encoded_ahead *backlog_ahead(const struct request *r)
 {
     return &r->backlog->ahead;
-}
-
-struct credit_account *backlog_credit(const struct request *r)
-{
-    return &r->backlog->credit;
 }
 
 bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg)
@@ -264,6 +260,14 @@ void backlogs_init(struct gateway *gw)
 
 /* ---- adding messages ---- */
 
+struct blob *large_blob(const struct gateway *gw, struct slice *part)
+{
+    const struct large_ops *ops = &gw->o.large;
+    if (gw->backlog_blob)
+        return blob_keep(gw->backlog_blob, part);
+    return blob_keep(ops->packet ? ops->packet(ops->ctx) : NULL, part);
+}
+
 static void append_block(struct backlog *b, struct block *block)
 {
     *(b->last ? &b->last->next : &b->first) = block;
@@ -361,4 +365,208 @@ const char *backlog_add(struct request *r, struct slice msg, bool last, const st
     b->has_end = last;
     share_weigh(r);
     return waits_for_service(r) || wait_for_turn(b) ? NULL : no_memory;
+}
+
+/* ---- the kernel's send queue ---- */
+
+/*
+ * The kernel's send queue for a client is kept short while the client receives a bulk stream, such as an export
+ * (E-7602). A subscription must keep the whole queue, for bursts of broadcasts, and only the data rate distinguishes it
+ * from an export. So a stream's first request for credit marks it as busy, and a second one shortens the queue. A
+ * periodic sweep undoes both once the stream neither asks for credit nor waits for its client.
+ */
+
+enum { SWEEP_US = 2000000 };
+
+static void shorten(struct request *r, bool is_short)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    r->stream.has_short_queue = is_short;
+    if (client->shorten_queue)
+        client->shorten_queue(client->ctx, r->channel, is_short);
+}
+
+void send_queue_restore(struct request *r)
+{
+    if (r->stream.has_short_queue)
+        shorten(r, false);
+}
+
+static void sweep(struct request *r)
+{
+    r->stream.is_busy = r->stream.has_asked_credit || r->backlog;
+    r->stream.has_asked_credit = false;
+    if (!r->stream.is_busy)
+        send_queue_restore(r);
+}
+
+static void on_sweep(struct timer *t)
+{
+    struct gateway *gw = container_of(t, struct gateway, busy_streams_timer);
+    struct buf *busy = &gw->busy_streams;
+    size_t kept = 0;
+    for (size_t at = 0; at < busy->len; at += sizeof(handle_t)) {
+        handle_t handle;
+        memcpy(&handle, busy->data + at, sizeof(handle));
+        struct request *r = request_find(gw, handle);
+        if (!r)
+            continue;
+        sweep(r);
+        if (r->stream.is_busy) {
+            memcpy(busy->data + kept, &handle, sizeof(handle));
+            kept += sizeof(handle);
+        }
+    }
+    buf_truncate(busy, kept);
+    if (kept > 0)
+        /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+        (void)timer_arm_in(gw->o.timers, t, SWEEP_US);
+}
+
+static void add_busy(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    gw->busy_streams_timer.fn = on_sweep;
+    if (!timer_armed(&gw->busy_streams_timer) && timer_arm_in(gw->o.timers, &gw->busy_streams_timer, SWEEP_US) != BG_OK)
+        return;
+    buf_add(&gw->busy_streams, &r->self, sizeof(r->self));
+    r->stream.is_busy = buf_ok(&gw->busy_streams);
+}
+
+/* Call this when a stream's request for credit is handled, which is the sign of a bulk stream. If memory runs out, the
+ * client simply keeps its usual send queue. */
+static void send_queue_note_credit(struct request *r)
+{
+    r->stream.has_asked_credit = true;
+    if (r->stream.is_busy)
+        /* Repeat this each time, because another stream of the client may have ended and restored the queue. */
+        shorten(r, true);
+    else
+        add_busy(r);
+}
+
+void send_queues_fini(struct gateway *gw)
+{
+    timer_disarm(gw->o.timers, &gw->busy_streams_timer);
+    buf_fini(&gw->busy_streams);
+}
+
+/* ---- credit ---- */
+
+/*
+ * The producer tracks its own credit, in credit.ex of the Elixir package. Its requests for more credit wait in the
+ * backlog among its items. So a request is granted only when the client has taken everything that was sent before it,
+ * and a slow client slows the producer down on any transport.
+ *
+ * With requests.buffer_streams, credit is granted before its turn as long as the backlog has room (E-7600). The window
+ * itself stays small, because a large one would promise memory that other streams may have taken by the time it is
+ * used.
+ */
+
+enum {
+    /* The credit window: enough to keep a fast client busy while the producer waits for more credit. */
+    WINDOW_BYTES = 256 * 1024,
+    /* The window is at most a quarter of the backlog's limit. The rest is for the item that exceeds the credit. */
+    BACKLOG_FRACTION = 4,
+    SPARE_WINDOWS = 2, /* Credit is granted early only if this many windows of the backlog stay free. */
+    /* Early credit also needs room for an eighth of max_kept_bytes in the client's memory quota. */
+    SPARE_SHARE_FRACTION = 8,
+    /* On top of that, the quota must have room for this many windows of the client's other streams. */
+    SPARE_SHARE_WINDOWS = 16
+};
+
+struct credit_request {
+    struct slice pid;
+    uint64_t bytes;
+};
+
+bool credit_applies(const struct request *r)
+{
+    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED;
+}
+
+static size_t window_bytes(const struct request *r)
+{
+    size_t part = r->gw->o.set.max_stream_backlog_bytes / BACKLOG_FRACTION + 1;
+    return part < WINDOW_BYTES ? part : WINDOW_BYTES;
+}
+
+void credit_put_pairs(const struct request *r, struct buf *out)
+{
+    term_put_atom(out, "stream_credit");
+    term_put_uint(out, window_bytes(r));
+    term_put_atom(out, "stream_batches");
+    term_put_atom(out, "true");
+}
+
+/* Parses the producer's request for credit, {'$credit', Pid, Bytes}. Returns false for any other message. */
+static bool read_request(struct slice msg, struct credit_request *asked)
+{
+    struct term_reader t = term_reader(msg);
+    int64_t bytes;
+    if (!term_read_tagged_of(&t, "$credit", 3) || term_skip(&t, &asked->pid) != BG_OK ||
+        term_read_int(&t, &bytes) != BG_OK)
+        return false;
+    asked->bytes = (uint64_t)bytes;
+    return bytes >= 0 && bytes <= UINT32_MAX;
+}
+
+static int grant(const struct request *r, struct slice pid, uint64_t bytes)
+{
+    const struct stream_ops *ops = &r->gw->o.stream;
+    bool is_ending = r->stream.is_producer_gone || r->stream.has_timed_out || backlog_has_end(r);
+    if (bytes == 0 || is_ending || !ops->send)
+        return BG_OK;
+    struct buf answer;
+    buf_init(&answer, 0);
+    term_put_tagged(&answer, "$credit", 2);
+    term_put_uint(&answer, bytes);
+    int rc = buf_ok(&answer) ? BG_OK : BG_ENOMEM;
+    if (rc == BG_OK)
+        ops->send(ops->ctx, pid, buf_slice(&answer));
+    buf_fini(&answer);
+    return rc;
+}
+
+static bool may_grant_early(const struct request *r)
+{
+    const struct common *kept = &r->gw->kept;
+    size_t spare_share = kept->total / SPARE_SHARE_FRACTION + SPARE_SHARE_WINDOWS * window_bytes(r);
+    bool fits_backlog = r->backlog->bytes + SPARE_WINDOWS * window_bytes(r) <= r->gw->o.set.max_stream_backlog_bytes;
+    bool fits_share = asker_fits(r->asker, kept, spare_share);
+    bool leaves_half_to_others = kept->used < kept->total / 2;
+    return is_on(r->gw->o.set.buffer_streams) && fits_backlog && fits_share && leaves_half_to_others;
+}
+
+/* Grants the credit that is owed. If there is no room to grant early, it holds back the credit of the requests that are
+ * still in the backlog. */
+static int settle(const struct request *r, struct slice pid)
+{
+    struct credit_account *account = &r->backlog->credit;
+    uint64_t withheld = may_grant_early(r) ? 0 : account->queued;
+    uint64_t due = account->owed > withheld ? account->owed - withheld : 0;
+    account->owed -= due;
+    return grant(r, pid, due);
+}
+
+int credit_note_queued(const struct request *r, struct slice msg)
+{
+    struct credit_request asked;
+    if (!read_request(msg, &asked))
+        return BG_OK;
+    r->backlog->credit.queued += asked.bytes;
+    r->backlog->credit.owed += asked.bytes;
+    return settle(r, asked.pid);
+}
+
+int credit_answer(struct request *r, struct slice msg)
+{
+    struct credit_request asked;
+    if (!read_request(msg, &asked))
+        return BG_OK;
+    send_queue_note_credit(r);
+    if (!r->backlog)
+        return grant(r, asked.pid, asked.bytes);
+    r->backlog->credit.queued -= asked.bytes;
+    return settle(r, asked.pid);
 }

@@ -1,6 +1,6 @@
 /*
- * request_backlog.h: buffers the messages of a stream that cannot be forwarded yet, for example because the client
- * reads slowly.
+ * request_backlog.h: flow control for streams. A stream's backlog buffers the messages that cannot be forwarded yet,
+ * for example because the client reads slowly, and credit slows its producer down.
  */
 #ifndef BEAMGATE_REQUEST_BACKLOG_H
 #define BEAMGATE_REQUEST_BACKLOG_H
@@ -24,13 +24,6 @@ struct encoded_ahead {
     bool one_by_one;       /* whether batching is off for this backlog, because a batch has failed */
 };
 
-/* The producer of a stream must ask for credit, in bytes, before it sends more. This counts its requests.
- * request_credit.c maintains it. */
-struct credit_account {
-    uint64_t queued; /* the sum of the credit requests that wait in the backlog */
-    uint64_t owed;   /* the credit that has not been granted yet; less than `queued` if some was granted early */
-};
-
 /* An iterator over the waiting messages. Start with all fields zero. The backlog must not change during the
  * iteration. */
 struct backlog_walk {
@@ -46,9 +39,6 @@ bool backlog_is_clear(const struct request *r);
 const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops) MUST_CHECK;
 /* Returns how many bytes of memory the backlog uses. The request must have a backlog. */
 size_t backlog_weight(const struct request *r);
-/* Returns the total size of the waiting messages, which max_stream_backlog_bytes limits. The request must have a
- * backlog. */
-size_t backlog_bytes(const struct request *r);
 /* Returns whether, with `bytes` more, the backlog would still use at most half of its limit and half of its client's
  * memory quota. */
 bool backlog_has_room(const struct request *r, size_t bytes);
@@ -59,10 +49,39 @@ bool backlog_has_end(const struct request *r);
 bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg);
 /* Returns the backlog's struct encoded_ahead, which the backlog owns. The request must have a backlog. */
 struct encoded_ahead *backlog_ahead(const struct request *r);
-/* Returns the backlog's credit account, which the backlog owns. The request must have a backlog. */
-struct credit_account *backlog_credit(const struct request *r);
 /* Forwards some of the waiting messages now, and schedules the rest. The request may have ended afterwards. */
 void backlog_send(struct request *r);
 void backlog_forget(struct request *r);
+
+/* Returns a reference-counted blob that holds *part, as blob_keep() does. No copy is made if *part lies in the packet
+ * or the backlog message that is being delivered. */
+struct blob *large_blob(const struct gateway *gw, struct slice *part) MUST_CHECK;
+
+/* ---- credit ---- */
+
+/*
+ * The producer of an @expose stream must ask for credit before it sends more, so it runs no faster than its client
+ * reads (E-5500).
+ */
+
+enum { CREDIT_KEY_COUNT = 2 };
+
+/* Returns whether the request is a stream with flow control, whose producer asks for credit. */
+bool credit_applies(const struct request *r);
+/* Appends CREDIT_KEY_COUNT map entries for request_info. They tell the producer its initial credit, and that it may
+ * send items in batches. */
+void credit_put_pairs(const struct request *r, struct buf *out);
+/* Call this for a stream message whose turn has come. Grants the credit if the message asks for some, and ignores any
+ * other message. Returns BG_OK, or BG_ENOMEM if the grant could not be sent, so that the producer would wait
+ * forever. */
+int credit_answer(struct request *r, struct slice msg) MUST_CHECK;
+/* Call this for a message that has just been added to the backlog. If it asks for credit, that may be granted early,
+ * before its turn (E-7600). Returns the same as credit_answer(). */
+int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
+
+/* Restores the usual length of the client's send queue, if this stream has shortened it. */
+void send_queue_restore(struct request *r);
+/* Frees the list of busy streams, and stops its timer. */
+void send_queues_fini(struct gateway *gw);
 
 #endif

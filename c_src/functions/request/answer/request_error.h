@@ -43,8 +43,5 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
 /* Returns whether this result means that the wrapper which @expose generates has refused the call, without running the
  * function itself (F-202). */
 bool error_says_not_run(const struct request *r, struct slice value);
-/* If a permission callback has returned {'$invalid_argument', Message, Details}, changes *denial so that it names the
- * wrong argument (F-207). It stays a denial, so no after hook can change it. Any other value is ignored. */
-void error_take_invalid_argument(struct request *r, struct slice value, struct failure *denial);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * request_lifecycle.h: allocates the record (struct request) of a new request, and ends requests. Every request ends
- * through request_finish().
+ * request_lifecycle.h: allocates the record (struct request) of a new request, trims it, and ends requests. Every
+ * request ends through request_finish().
  */
 #ifndef BEAMGATE_REQUEST_LIFECYCLE_H
 #define BEAMGATE_REQUEST_LIFECYCLE_H
@@ -21,5 +21,18 @@ void request_end_abandoned(struct request *r);
 void request_cancel_call(struct request *r);
 /* Frees all requests without answering them. */
 void requests_free(struct gateway *gw);
+
+/* ---- payload and arguments ---- */
+
+/* They are freed as early as possible, because their memory counts against requests.max_kept_bytes. */
+
+/* Shrinks the request's text and argument buffers to their contents. Slices into these buffers become invalid. */
+void kept_fit(struct request *r);
+/* Frees the client's payload, and forgets the Request that a before hook has returned in its place. Keeps both if there
+ * is no memory for the smaller buffer. */
+void kept_forget_payload(struct request *r);
+/* Call this when the request has been sent in its last round of retries. Frees a large payload and large arguments,
+ * unless they may still be needed to send the call to another node. */
+void kept_note_last_round(struct request *r);
 
 #endif

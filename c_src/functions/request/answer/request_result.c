@@ -4,13 +4,11 @@
  */
 #include "request_result.h"
 
-#include "request_answer.h"
-#include "../nodes/request_code.h"
-#include "request_encoding.h"
 #include "../nodes/request_nodes.h"
-#include "../report/request_report.h"
 #include "../record/request_state.h"
-#include "../record/request_wait.h"
+#include "../report/request_report.h"
+#include "request_answer.h"
+#include "request_structs.h"
 
 /* {ok, X} counts as X. When it fails its failure is the answer, never what it was there to change. */
 static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)

@@ -7,13 +7,21 @@
  */
 #include "request_admit.h"
 
-#include "../nodes/request_refresh.h"
-#include "../quotas/request_order.h"
+#include <stdlib.h>
+
+#include "../load/request_balance.h"
+#include "../load/request_function.h"
+#include "../load/request_places.h"
+#include "../nodes/request_ordering.h"
+#include "../nodes/request_releases.h"
+#include "../quotas/request_limit.h"
 #include "../quotas/request_queue.h"
 #include "../quotas/request_share.h"
-#include "../record/request_wait.h"
-#include "../request_live.h"
-#include "request_room.h"
+#include "../record/request_exposed.h"
+#include "../record/request_state.h"
+#include "functions/rules/args.h"
+#include "functions/rules/breaker.h"
+#include "functions/rules/permission.h"
 
 /* How long a call may wait for a slot: a tenth of its timeout if the queue has been there for a long time, and half of
  * its timeout during a short burst. */
@@ -80,6 +88,181 @@ static inline struct function_load *enter_function(struct request *r)
 static void follow_reload(const struct request *r)
 {
     (void)!function_of(r->gw, r->fc);
+}
+
+/* ---- finding a node with a free slot (E-3101) ---- */
+
+/*
+ * While calls wait under a max_running_per_node limit, most nodes are full. So a node is first checked for a free slot,
+ * and only then for its state. A node that is down, or whose calls fail at once, always has free slots, and would
+ * attract all calls. So free slots decide only among the nodes that are in the best state.
+ */
+
+/* An iterator over the nodes that suit a request, in the order of its candidates. Nodes are identified by
+ * places_node_id(). */
+struct room_walk {
+    uint64_t node;   /* the present node; 0 for a request without candidates */
+    uint64_t lane;   /* the id of the queue to wait in if all nodes are full; see place_need.nodes */
+    uint64_t probed; /* an avoided node that this call should test, if it has a free slot right now; 0: none */
+
+    const uint64_t *ids; /* the ids of the nodes in the request's list; NULL: they are not cached */
+    uint32_t next;       /* position of the next candidate to look at */
+    uint32_t best;       /* position of the first candidate with the best rank */
+    enum node_rank rank; /* the rank of that candidate */
+};
+
+static enum node_rank rank_at(const struct request *r, uint32_t position)
+{
+    struct slice node = call_node_name(r, position);
+    bool coming = false;
+    bool is_barred =
+        !breaker_allows(r->gw->breakers, node) || (choice_is_in_doubt(r) && !choice_allows(r, node, &coming));
+    return is_barred ? NODE_RANK_AWAY : silence_node_rank(r, node);
+}
+
+/* Returns the request's nodes as a struct node_list, or NULL without memory. The list in a FunConfig has no field for
+ * caching the ids, so the function's record keeps a node_list copy of it. */
+static struct node_list *list_of(const struct request *r)
+{
+    struct function_load *f = r->admission.function;
+    if (r->route.nodes)
+        return r->route.nodes;
+    if (!f->listed_nodes || f->listed_nodes->fc != r->fc) {
+        node_list_unref(f->listed_nodes);
+        f->listed_nodes = node_list_of_config(r->fc);
+    }
+    return f->listed_nodes;
+}
+
+/* Returns the ids of the nodes in the request's list, or NULL without memory. They are computed once for each list. */
+static const uint64_t *cache_ids(const struct request *r)
+{
+    struct node_list *l = list_of(r);
+    if (!l || l->ids || l->count == 0)
+        return l ? l->ids : NULL;
+    l->ids = malloc(l->count * sizeof(*l->ids));
+    for (uint32_t i = 0; l->ids && i < l->count; i++)
+        l->ids[i] = places_node_id(r->gw, l->name[i]);
+    return l->ids;
+}
+
+static uint64_t id_at(const struct request *r, const uint64_t *ids, uint32_t position)
+{
+    return ids ? ids[r->route.candidate[position]] : places_node_id(r->gw, call_node_name(r, position));
+}
+
+/* Returns the position of the first candidate with the best rank, and stores that rank. A call that has a hash or
+ * sticky key, or is pinned to a node, stays with its first node that is not down. */
+static uint32_t first_best(const struct request *r, enum node_rank *rank)
+{
+    uint32_t best = 0;
+    enum node_rank best_rank = rank_at(r, 0);
+    enum node_rank enough = r->route.key.keeps_state || pin_holds(r) ? NODE_RANK_AVOIDED : NODE_RANK_READY;
+    for (uint32_t i = 1; i < r->route.count && best_rank > enough; i++) {
+        enum node_rank candidate_rank = rank_at(r, i);
+        if (candidate_rank < best_rank) {
+            best = i;
+            best_rank = candidate_rank;
+        }
+    }
+    *rank = best_rank;
+    return best;
+}
+
+/* Returns whether the call may go to whichever node has a free slot. A keyed or pinned call may not, and a retry goes
+ * to the node that its FunConfig's retry mode selects. */
+static bool may_move(const struct request *r)
+{
+    return !r->route.key.keeps_state && r->tries.round == 0 && !pin_holds(r);
+}
+
+/* Returns whether the candidate is as good as the best one: it has the same rank, and not far more errors. Whether it
+ * is avoided is not checked here. */
+static bool is_as_good(const struct request *r, const struct room_walk *walk, uint32_t position)
+{
+    struct balance *balance = &r->admission.function->balance;
+    return position == walk->best ||
+           (rank_at(r, position) == walk->rank &&
+            !balance_errs_far_more(balance, call_node_name(r, position), call_node_name(r, walk->best)));
+}
+
+static bool suits(const struct request *r, const struct room_walk *walk, uint32_t position)
+{
+    return is_as_good(r, walk, position) &&
+           !balance_avoids(&r->admission.function->balance, call_node_name(r, position));
+}
+
+/* Returns the id of the queue (lane) for a call that may run on any of its candidates. Calls with the same candidates
+ * share a queue. A function that avoids a node gets its own queue, because its waiting calls would otherwise block
+ * other functions that can use that node. */
+static uint64_t lane_of_free_call(const struct request *r, const uint64_t *ids)
+{
+    const struct function_load *f = r->admission.function;
+    uint64_t sum = f->balance.outliers.draws ? f->self : 0;
+    for (uint32_t i = 0; i < r->route.count; i++)
+        sum += id_at(r, ids, i);
+    return sum;
+}
+
+/* Starts the iteration at the first node that suits the request, even if that node is full. request.admission.function
+ * must be set. */
+static struct room_walk room_begin(const struct request *r)
+{
+    struct room_walk walk = {r->admission.next_node, r->admission.next_node, .next = r->route.count};
+    if (r->route.count == 0 || r->admission.next_node != 0)
+        return walk;
+    walk.ids = cache_ids(r);
+    walk.best = first_best(r, &walk.rank);
+    walk.node = walk.lane = id_at(r, walk.ids, walk.best);
+    if (!may_move(r))
+        return walk;
+    walk.lane = lane_of_free_call(r, walk.ids);
+    uint32_t first = walk.best;
+    while (first < r->route.count && !suits(r, &walk, first))
+        first++;
+    /* The first candidate has the best rank but was skipped, so it must be an avoided node that this call was picked to
+     * test. */
+    if (first > 0 && walk.best == 0)
+        walk.probed = walk.node;
+    if (first < r->route.count) {
+        walk.node = id_at(r, walk.ids, first);
+        walk.next = first + 1;
+    }
+    return walk;
+}
+
+static bool is_full(const struct request *r, struct place_need need)
+{
+    const struct function_load *f = r->admission.function;
+    for (uint16_t i = 0; i < f->places_count; i++)
+        if (f->places[i]->is_per_node && places_are_full(f->places[i], need))
+            return true;
+    return false;
+}
+
+/* Advances to the next suitable node whose limit is not already filled by this worker's calls. Returns false at the
+ * end. */
+static bool room_next(const struct request *r, struct room_walk *walk, bool yields_to_sync_calls)
+{
+    while (walk->next < r->route.count) {
+        uint32_t position = walk->next++;
+        walk->node = id_at(r, walk->ids, position);
+        if (!is_full(r, (struct place_need){walk->node, yields_to_sync_calls, false}) && suits(r, walk, position))
+            return true;
+    }
+    return false;
+}
+
+/* Makes the node with this id, on which the call holds its slot, the first candidate. Does nothing if the call is tied
+ * to a node, or if the first candidate is in a better state. */
+static void room_prefer_node(struct request *r, uint64_t id)
+{
+    const uint64_t *ids = cache_ids(r);
+    uint32_t position = 0;
+    while (position < r->route.count && id_at(r, ids, position) != id)
+        position++;
+    if (position > 0 && position < r->route.count && may_move(r) && rank_at(r, position) <= rank_at(r, 0))
+        route_put_first(&r->route, position);
 }
 
 /* ---- taking slots ---- */
@@ -304,7 +487,8 @@ static void drop_outdated(struct request *r)
         admit_release(r);
 }
 
-bool admit_is_bounded(struct request *r)
+/* Returns whether one of the operator's limits (bounds) applies to the request's function. */
+static bool admit_is_bounded(struct request *r)
 {
     drop_outdated(r);
     const struct function_load *f = enter_function(r);
@@ -337,7 +521,9 @@ bool admit_would_wait(struct request *r)
     return false;
 }
 
-enum step admit_step(struct request *r, struct failure *f)
+/* Like admit_start(), for use within a stage, after admit_is_bounded() has returned true. Returns STEP_NEXT if the
+ * request has its slots, STEP_AGAIN if it waits for them, and STEP_FAILED if it is refused. */
+static enum step admit_step(struct request *r, struct failure *f)
 {
     struct lack lack;
     bool has_time = r->gw->o.timers->now_us < lasting_until_us(r);
@@ -454,6 +640,60 @@ void admit_forget(struct request *r)
     if (r->admission.function)
         r->admission.function->requests--;
     r->admission = (struct request_admission){0};
+}
+
+/* ---- early admission ---- */
+
+/*
+ * A request that the gateway can refuse without asking a node is refused at once, and does not wait for a slot first.
+ */
+
+static bool needs_place(struct request *r)
+{
+    return request_response_type(r) == RESPONSE_SYNC && !r->fc->is_native && admit_is_bounded(r);
+}
+
+/* The before hook may change the user and the arguments, so no check can refuse the request earlier. It always takes
+ * its slots first. */
+enum step early_before_hook(struct request *r, struct failure *f)
+{
+    return needs_place(r) ? admit_step(r, f) : STEP_NEXT;
+}
+
+/* Takes the slots if a permission callback must run on a node. Wrong arguments are no reason to refuse early here,
+ * because only a caller with permission may learn about them. */
+enum step early_permission(struct request *r, struct asked *a, struct failure *f)
+{
+    if (!needs_place(r))
+        return STEP_NEXT;
+    if (permission_check(r->fc, request_user(r->gw, a), a->who->roles, a->who->roles_count, a->f.args) !=
+        PERMISSION_ASK)
+        return STEP_NEXT;
+    if (rate_limit_would_refuse(r, a) && stage_rate_limit(r, a, f) == STEP_FAILED)
+        return STEP_FAILED;
+    return admit_step(r, f);
+}
+
+static bool has_wrong_arguments(const struct request *r, const struct asked *a)
+{
+    const struct gateway_options *o = &r->gw->o;
+    const struct args_limits limits = {o->set.string_max_bytes, o->set.list_max_items, o->set.map_max_items, o->json};
+    struct buf args = {0}, message = {0};
+    uint32_t count = 0;
+    int rc = exposed_marks_wrong_arguments(r)
+                 ? args_build_for_wrapper(r->fc, a->f.args, false, &limits, &args, &count, &message)
+                 : args_build(r->fc, a->f.args, &limits, &args, &count, &message);
+    buf_fini(&args);
+    buf_fini(&message);
+    return rc == BG_EINVAL;
+}
+
+enum step early_rate_limit(struct request *r, const struct asked *a, struct failure *f)
+{
+    if (!rate_limit_applies(r) || !needs_place(r))
+        return STEP_NEXT;
+    bool is_refused_anyway = admit_would_wait(r) && (rate_limit_would_refuse(r, a) || has_wrong_arguments(r, a));
+    return is_refused_anyway ? STEP_NEXT : admit_step(r, f);
 }
 
 /* ---- reports to the health checks and the automatic limit ---- */

@@ -5,23 +5,19 @@
 #ifndef BEAMGATE_REQUEST_ADMIT_H
 #define BEAMGATE_REQUEST_ADMIT_H
 
-#include "../load/request_function.h"
+#include "../record/request_record.h"
+#include "functions/rules/overload.h"
 
 /* The failure of a call that may already have run, and finds no free slot for its retry. */
 extern const struct failure admit_no_room_for_retry;
 
 void admit_init(struct gateway *gw);
-/* Returns whether one of the operator's limits (bounds) applies to the request's function. */
-bool admit_is_bounded(struct request *r);
 /* Returns whether one of the operator's limits would make the request wait now. Calls in other workers are not
  * considered. */
 bool admit_would_wait(struct request *r);
 /* Calls go_on when the request has a slot in each of its limits, which may be at once. If the request is refused, go_on
  * gets the failure. */
 void admit_start(struct request *r, go_on_fn *go_on);
-/* Like admit_start(), for use within a stage, after admit_is_bounded() has returned true. Returns STEP_NEXT if the
- * request has its slots, STEP_AGAIN if it waits for them, and STEP_FAILED if it is refused. */
-enum step admit_step(struct request *r, struct failure *f);
 
 /* The slow paths of the next two inline functions, for a request to which one of the operator's limits applies. */
 void admit_prefer_held_node_slowly(struct request *r);
@@ -66,5 +62,24 @@ void admit_note_overflow(struct request *r);
 /* These tell the health checks and the automatic overload limit that the call has been sent, and how it has ended. */
 void admit_note_sent(struct request *r);
 void admit_note_end(struct request *r, enum overload_end end);
+
+/* ---- early admission ---- */
+
+/*
+ * A sync call takes its slots in the operator's limits early: before a hook or callback runs on its node, and before it
+ * counts against its client's rate limit. A call that is refused for overload then costs neither (E-3104). Each
+ * function runs just before the stage in its name, and that stage runs if the function returns STEP_NEXT.
+ */
+
+/* Returns whether the early_ functions below need to be called at all. */
+static inline bool early_applies(const struct gateway *gw)
+{
+    return gw->bounds_count > 0;
+}
+
+/* Call this only if the request's function has a before hook. */
+enum step early_before_hook(struct request *r, struct failure *f);
+enum step early_permission(struct request *r, struct asked *a, struct failure *f);
+enum step early_rate_limit(struct request *r, const struct asked *a, struct failure *f);
 
 #endif

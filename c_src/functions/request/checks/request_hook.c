@@ -8,26 +8,23 @@
  */
 #include "request_hook.h"
 
+#include "../answer/request_answer.h"
+#include "../answer/request_lifecycle.h"
+#include "../load/request_balance.h"
+#include "../nodes/node_wait.h"
+#include "../nodes/request_nodes.h"
+#include "../nodes/request_ordering.h"
+#include "../nodes/request_releases.h"
+#include "../record/request_state.h"
+#include "../record/request_terms.h"
+#include "../report/request_report.h"
 #include "base/development.h"
 #include "base/text.h"
+#include "cluster/discovery/node_exports.h"
 #include "functions/rules/function_list.h"
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
-#include "cluster/discovery/node_exports.h"
-#include "hook_view.h"
-#include "../load/request_balance.h"
-#include "../nodes/request_choice.h"
-#include "../nodes/request_code.h"
-#include "../answer/request_error.h"
-#include "../answer/request_lifecycle.h"
-#include "../answer/request_answer.h"
-#include "../nodes/request_link.h"
-#include "../nodes/request_pin.h"
-#include "request_raised.h"
-#include "../nodes/request_releases.h"
-#include "../report/request_report.h"
-#include "../record/request_terms.h"
-#include "../record/request_wait.h"
+#include "hook_answer.h"
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
@@ -319,16 +316,6 @@ static const char *take_request(struct request *r, struct slice request)
     }
     buf_fini(&view);
     return good ? NULL : request_not_valid;
-}
-
-/* A compiled FunConfig has its fields in one order. */
-uint64_t hook_config_digest(const struct fun_config *fc)
-{
-    struct slice nodes = slice_make(fc->term.ptr, 0);
-    (void)fun_config_field(fc->term, "nodes", &nodes);
-    size_t before = (size_t)(nodes.ptr - fc->term.ptr);
-    struct slice after = slice_drop(fc->term, before + nodes.len);
-    return (hash_bytes(fc->term.ptr, before) + hash_bytes(after.ptr, after.len)) | 1;
 }
 
 /* What is wrong with a hook's FunConfig; the rules that hold for configs that arrive hold for it too (E-045 want). */

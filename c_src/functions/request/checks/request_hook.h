@@ -16,20 +16,7 @@ enum step hook_precheck(struct request *r, struct failure *f);
  * front of those in the hook's MFA. Returns NULL if no node can take the call. *why is then CALL_CONNECTING if a node
  * is being connected, CALL_ABSENT if no node has the hook, and another value otherwise. */
 struct buf *hook_begin(struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
-/* Forgets the Request that the before hook has returned, so that the client's own payload applies again. */
-static inline void hook_forget(struct request *r)
-{
-    r->hook = (struct request_hook){0};
-}
 
-/* Undoes hook_forget(), from a copy of request.hook that the caller has saved. */
-static inline void hook_restore(struct request *r, const struct request_hook *kept)
-{
-    r->hook = *kept;
-}
-
-/* Returns a hash of all fields of the FunConfig except its nodes. The hash is never 0. */
-uint64_t hook_config_digest(const struct fun_config *fc);
 /* Returns a text for the log that explains the outcome of a hook's call, for failures in which the node gave no
  * reason. */
 const char *hook_words(const struct gateway *gw, enum call_outcome outcome);

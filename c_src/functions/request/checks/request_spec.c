@@ -12,11 +12,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "../answer/request_error.h"
-#include "../nodes/request_link.h"
-#include "../nodes/request_nodes.h"
+#include "../nodes/node_wait.h"
 #include "../record/request_exposed.h"
-#include "../record/request_wait.h"
+#include "../record/request_state.h"
 #include "../report/request_report.h"
 #include "base/text.h"
 #include "cluster/discovery/node_exports.h"

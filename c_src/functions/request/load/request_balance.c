@@ -7,7 +7,6 @@
 
 #include <stdlib.h>
 
-#include "../nodes/request_nodes.h"
 #include "request_function.h"
 
 enum {

@@ -11,6 +11,8 @@
 #include "cluster/discovery/node_pattern.h"
 #include "functions/request/request_load.h"
 #include "functions/rules/twin.h"
+#include "request_balance.h"
+#include "request_places.h"
 
 /* A hook can invent any number of function names, so idle records are freed once there are FUNCTIONS_KEPT records. */
 enum { FUNCTIONS_KEPT = 16384, FUNCTIONS_MAX = 1 << 24 };

@@ -1,11 +1,12 @@
 /* request_nodes.c: see request_nodes.h. Collects the facts for route_decide(), and carries out its decision. */
 #include "request_nodes.h"
 
-#include "../record/request_wait.h"
-#include "request_code.h"
-#include "request_link.h"
-
-enum { ACKNOWLEDGED_WAIT_MS = 30000 };
+#include "../record/request_state.h"
+#include "cluster/discovery/node_exports.h"
+#include "functions/routes/connected_nodes.h"
+#include "node_wait.h"
+#include "node_wait_internal.h"
+#include "request_releases.h"
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
 
@@ -110,14 +111,6 @@ static uint64_t subject_of(const struct nodes_sources *sources)
     for (uint32_t i = 0; i < sources->count; i++)
         sum += release_to_ask(sources, i);
     return sum;
-}
-
-uint64_t nodes_deadline_us(const struct request *r)
-{
-    uint64_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
-    if (r->route.search.deadline_us)
-        return r->route.search.deadline_us;
-    return r->gw->o.timers->now_us + (request_is_promised(r) ? ACKNOWLEDGED_WAIT_MS : timeout_ms) * 1000;
 }
 
 static struct failure why_no_nodes(const struct request *r, const struct nodes_state *state)
@@ -243,8 +236,10 @@ static uint32_t hold_answers(struct gateway *gw, const struct nodes_sources *sou
     return count;
 }
 
-enum step nodes_take_joined(struct request *r, struct node_join *join, const struct nodes_sources *sources,
-                            struct failure *f)
+/* Adds the sources' cached answers, however old, to `join`, and makes the result the request's list of nodes. `sources`
+ * may be NULL. Fails only if memory runs out. */
+static enum step nodes_take_joined(struct request *r, struct node_join *join, const struct nodes_sources *sources,
+                                   struct failure *f)
 {
     struct node_list *answers[ROUTE_RELEASES_MAX];
     uint32_t count = sources ? hold_answers(r->gw, sources, answers) : 0;
@@ -261,4 +256,169 @@ enum step nodes_take_joined(struct request *r, struct node_join *join, const str
         return step_failed(f, no_memory);
     route_set_nodes(&r->route, joined);
     return STEP_NEXT;
+}
+
+static void join_list(struct node_join *join, const struct offer_candidate *c)
+{
+    if (!c->nodes.ptr)
+        node_join_add(join, c->sender);
+    else if (c->nodes.len > 0)
+        node_join_term(join, c->nodes);
+}
+
+/* Adds the node lists of all offers. It uses the same order as the FunConfig in the config_db, so that a hash finds the
+ * same node whatever the function's version. */
+static void join_lists(const struct releases *all, const struct offer_service *s, struct node_join *join)
+{
+    struct slice last = SLICE_NONE;
+    join_list(join, offer_choose(s->candidates, all->count).serving);
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++) {
+        if (c->counts && !(c->nodes.ptr && slice_eq(c->nodes, last)))
+            join_list(join, c);
+        if (c->counts && c->nodes.ptr)
+            last = c->nodes;
+    }
+}
+
+/* Returns whether fc already lists the nodes of all releases. The FunConfig in the config_db does so for the offers of
+ * its own version. */
+static bool has_joined_lists(const struct releases *all, const struct offer_service *s, const struct fun_config *fc)
+{
+    if (all->keeps_requests || all->sources.count > 0 || s->is_storing || fc->nodes_kind != NODES_LIST)
+        return false;
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
+        if (c->names_itself || !slice_eq(c->definition->version, fc->version))
+            return false;
+    return fc == config_db_get(s->store->db, s->name, fc->request_type, fc->version);
+}
+
+static bool is_in_node_list(const struct offer_service *s, struct slice node)
+{
+    return offer_node_find(s, node)->state.is_connected && !call_node_may_be_runner(&s->store->call, node);
+}
+
+/* Adds only the connected nodes of the selected releases, so that their keys map to the same nodes as before the other
+ * release appeared. */
+static void join_own_nodes(const struct releases *all, const struct offer_service *s, struct node_join *join)
+{
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
+        if (c->counts && is_in_node_list(s, c->node))
+            node_join_add(join, c->node);
+}
+
+enum step releases_join_nodes(const struct releases *all, const struct offer_service *s, struct request *r,
+                              struct failure *f)
+{
+    struct node_join join = {0};
+    bool only_own_nodes = all->keeps_requests && fun_config_names_connected(all->senior) &&
+                          node_list_means_offering_nodes(&r->gw->nodes, s);
+    if (all->count == 0 || has_joined_lists(all, s, r->fc))
+        return r->fc->nodes_kind == NODES_LIST ? STEP_NEXT : nodes_resolve(r, f);
+    if (only_own_nodes) {
+        join_own_nodes(all, s, &join);
+        return nodes_take_joined(r, &join, NULL, f);
+    }
+    enum step step = nodes_ask(r, &all->sources, NEED_NODES, f);
+    if (step != STEP_NEXT)
+        return step;
+    if (all->sources.has_lists)
+        join_lists(all, s, &join);
+    return nodes_take_joined(r, &join, &all->sources, f);
+}
+
+/* ---- code nodes ---- */
+
+static enum export_state find_code(const struct gateway *gw, const struct mfa *mfa, uint32_t own, struct slice *node)
+{
+    struct export_query q = {.module = mfa->module, .function = mfa->function, .arity = (int)(own + mfa->args_count)};
+    enum export_state state = node_exports_find_among(gw->exports, gw->o.code_nodes, &q);
+    *node = state == EXPORT_PRESENT ? q.node : SLICE_NONE;
+    return state == EXPORT_UNKNOWN && q.outcome == CALL_CONNECTING ? EXPORT_PENDING : state;
+}
+
+bool code_nodes_are_away(const struct gateway *gw)
+{
+    const struct node_set *set = gw->o.code_nodes;
+    if (!set || set->count + set->patterns_count == 0)
+        return false;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (call_node_state(&gw->o.call, set->nodes[i]).is_connected)
+            return false;
+    return true;
+}
+
+struct slice code_node_for(const struct gateway *gw, const struct mfa *mfa, uint32_t own)
+{
+    struct slice node = SLICE_NONE;
+    if (has_code_nodes(gw))
+        (void)find_code(gw, mfa, own, &node);
+    return node;
+}
+
+bool code_nodes_pending(const struct gateway *gw, const struct fun_config *fc)
+{
+    const struct {
+        const struct mfa *mfa;
+        uint32_t own;
+    } named[] = {{&fc->before_execute, 2},
+                 {&fc->after_execute, 3},
+                 {&fc->permission_callback, fc->callback_of_args ? 2 : 1},
+                 {&fc->result_encoder, 1},
+                 {&fc->nodes_mfa, 0}};
+    struct slice node;
+    bool pending = false;
+    for (size_t i = 0; i < ARRAY_SIZE(named); i++)
+        if (named[i].mfa->present && find_code(gw, named[i].mfa, named[i].own, &node) == EXPORT_PENDING)
+            pending = true;
+    return pending;
+}
+
+/* ---- news of the nodes ---- */
+
+void gateway_node_stops(struct gateway *gw, struct slice node)
+{
+    unknown_nodes_stops(&gw->unknown, node);
+}
+
+void gateway_link_closed(struct gateway *gw, struct slice node, bool was_silent)
+{
+    gw->node_queues.closed_us = gw->o.timers->now_us;
+    unknown_nodes_link_closed(&gw->unknown, node, was_silent);
+}
+
+void gateway_dial_failed(struct gateway *gw, struct slice node, uint64_t began_us)
+{
+    unknown_nodes_dial_failed(&gw->unknown, node, began_us);
+    gateway_links_changed(gw);
+}
+
+void gateway_link_lost(struct gateway *gw, struct slice node)
+{
+    unknown_nodes_link_lost(&gw->unknown, node);
+}
+
+void gateway_node_leaves(struct gateway *gw)
+{
+    nodes_cache_links_changed(&gw->nodes);
+}
+
+void gateway_node_list_changed(struct gateway *gw)
+{
+    nodes_cache_links_changed(&gw->nodes);
+}
+
+void gateway_offers_changed(struct gateway *gw, struct slice service)
+{
+    nodes_cache_expire(&gw->nodes, service);
+    unknown_nodes_offers_changed(&gw->unknown, service);
+    if (!list_empty(&gw->for_link) || node_timer_runs(gw))
+        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
+}
+
+void gateway_node_up(struct gateway *gw, struct slice node)
+{
+    node_exports_node_up(gw->exports, node);
+    nodes_cache_links_changed(&gw->nodes);
+    unknown_nodes_link_up(&gw->unknown, node);
+    gateway_links_changed(gw);
 }

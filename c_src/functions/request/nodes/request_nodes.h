@@ -1,26 +1,13 @@
 /*
- * request_nodes.h: finds the nodes on which a request may be called. A FunConfig either lists them, or names a "nodes
- * function" that returns them, for whose answer the request may have to wait (E-160).
+ * request_nodes.h: finds the nodes on which a request may be called, and keeps that knowledge up to date. A FunConfig
+ * either lists its nodes, or names a "nodes function" that returns them, for whose answer the request may have to wait
+ * (E-160).
  */
 #ifndef BEAMGATE_REQUEST_NODES_H
 #define BEAMGATE_REQUEST_NODES_H
 
-#include "../record/request_record.h"
-
-/* The nodes function of one release. */
-struct nodes_source {
-    struct fun_config *fc;
-    uint64_t release;
-    uint64_t started_us; /* when the release's longest running node was started */
-    bool has_sound_node;
-};
-
-/* The nodes functions, one for each release, from which a request gets its nodes. */
-struct nodes_sources {
-    struct nodes_source each[ROUTE_RELEASES_MAX]; /* sorted so that the release that has run longest comes first */
-    uint32_t count;
-    bool has_lists; /* whether some other release lists its nodes, and has no nodes function */
-};
+#include "cluster/discovery/node_set.h"
+#include "request_releases.h"
 
 /* Sets up the gateway's routing state (see functions/routes). Returns false on failure. nodes_fini() must be called in
  * either case. */
@@ -38,31 +25,32 @@ enum step nodes_renew(struct request *r, struct failure *f);
 /* Returns whether any of the sources is a function that must be called on a node, rather than a list that the gateway
  * can make itself. */
 bool nodes_call_function(const struct nodes_sources *sources);
-/* Adds the sources' cached answers, however old, to `join`, and makes the result the request's list of nodes. `sources`
- * may be NULL. Fails only if memory runs out. */
-enum step nodes_take_joined(struct request *r, struct node_join *join, const struct nodes_sources *sources,
-                            struct failure *f);
-/* Returns the one deadline for all of the request's waits for its nodes. It counts from the first wait, or from now if
- * there has been none. */
-uint64_t nodes_deadline_us(const struct request *r);
 
-/* Returns the nodes that the request may be called on. */
-static inline const struct slice *request_nodes(const struct request *r, uint32_t *count)
+/* Gives the request the union of the nodes of these releases. Call it right after releases_find(). Returns the same
+ * steps as nodes_ask(). */
+enum step releases_join_nodes(const struct releases *all, const struct offer_service *s, struct request *r,
+                              struct failure *f);
+
+/* ---- code nodes ---- */
+
+/*
+ * A FunConfig's hooks, callbacks and encoders may live in the application of the Elixir gateway that beamgate has
+ * replaced. They then run on a "code node" from requests.code_nodes (E-048).
+ */
+
+/* Returns whether any code node is known, either by its name or because it has connected and matches a pattern. */
+static inline bool has_code_nodes(const struct gateway *gw)
 {
-    return route_nodes(&r->route, r->fc, count);
+    return gw->o.code_nodes && gw->o.code_nodes->count > 0;
 }
 
-/* Returns the name of the request's candidate node at position i. */
-static inline struct slice call_node_name(const struct request *r, uint32_t i)
-{
-    return route_node(&r->route, r->fc, i);
-}
-
-/* Returns the node of the last call or, before any, the first candidate. It is empty when there is no such node. */
-static inline struct slice call_node_now(const struct request *r)
-{
-    uint32_t at = r->route.next > 0 ? r->route.next - 1u : 0;
-    return at < r->route.count ? call_node_name(r, at) : SLICE_NONE;
-}
+/* Returns whether requests.code_nodes has entries, and none of their nodes is connected. */
+bool code_nodes_are_away(const struct gateway *gw);
+/* Returns a code node that exports the function, or an empty slice. The function's arity is `own`, the arguments that
+ * the gateway passes, plus those in the MFA. */
+struct slice code_node_for(const struct gateway *gw, const struct mfa *mfa, uint32_t own);
+/* Returns whether a code node has not answered yet if it has one of the FunConfig's hooks, callback, encoder or nodes
+ * function. gateway_links_changed() is called when it answers. */
+bool code_nodes_pending(const struct gateway *gw, const struct fun_config *fc);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * request_ordering.h: sorts a request's nodes by preference, when they are chosen and again when its call is sent
- * (E-170).
+ * request_ordering.h: sorts a request's nodes by preference (E-170). The nodes may change while a call waits, so they
+ * are sorted again just before it is sent. A key, a pin and a node's silence bend that order.
  */
 #ifndef BEAMGATE_REQUEST_ORDERING_H
 #define BEAMGATE_REQUEST_ORDERING_H
@@ -9,11 +9,11 @@
 
 /* Returns the cost of a node, which is lower for a better one. The function's choose_node_mode picks among the nodes
  * with the lowest cost. */
-typedef unsigned node_cost_fn(void *ctx, struct slice node);
+typedef unsigned ordering_cost_fn(void *ctx, struct slice node);
 
 struct ordering {
-    struct fun_config *fc; /* the FunConfig whose choose_node_mode applies */
-    node_cost_fn *cost;    /* NULL: a node's cost is its rank */
+    struct fun_config *fc;  /* the FunConfig whose choose_node_mode applies */
+    ordering_cost_fn *cost; /* NULL: a node's cost is its rank */
     void *ctx;
     unsigned highest; /* A node with a higher cost than this is never a first choice. */
     bool is_partial;  /* whether some nodes of the service lack the function */
@@ -25,5 +25,83 @@ void ordering_read_key(struct request *r, const struct asked *a, struct fun_conf
 /* Sorts the request's nodes into route.candidate, after ordering_read_key(). Returns CHOICE_SURE, or the reason why the
  * first candidate may be the wrong node. */
 enum choice_doubt ordering_apply(struct request *r, const struct ordering *o);
+
+/* Returns whether the request has waited for anything since its nodes were sorted, so that the order may be
+ * outdated. */
+static inline bool choice_is_stale(const struct request *r)
+{
+    return r->wait.count != r->route.ordered_at_wait;
+}
+
+/* Sorts the request's nodes again. It reuses the stored key or random number, so the payload is not needed. Returns
+ * false if the call has a key, and must first wait for an unknown node. A retry keeps its nodes, and only moves the
+ * ready ones to the front. A pinned call keeps its order too. */
+bool choice_refresh(struct request *r) MUST_CHECK;
+
+/* ---- keyed calls ---- */
+
+/*
+ * A "keyed" call must reach the one node that holds its state. That node is determined by a hash, by a sticky value, or
+ * by `nodes: [node()]`. If the node may be one that the gateway has not heard from yet (an "unknown" node), the call
+ * waits for it (E-171, E-172).
+ */
+
+/* The slow path of keyed_look_for_lead(). */
+bool keyed_look_for_lead_slowly(const struct request *r);
+
+/* Starts to connect to the service's nodes that have not been heard from, which keyed_awaits_lead() relies on. Returns
+ * false if no node is unknown, so that keyed_awaits_lead() need not be called. */
+static inline bool keyed_look_for_lead(const struct request *r)
+{
+    unknown_nodes_read_reports(&r->gw->unknown);
+    return unknown_nodes_may_exist(&r->gw->unknown) && keyed_look_for_lead_slowly(r);
+}
+
+/* Returns whether the call must wait because an unknown node may turn out to be the right one: the single node of a
+ * `nodes: [node()]` function, or a node of the release that holds the keys' state. */
+bool keyed_awaits_lead(const struct request *r);
+
+/* Call this after a keyed call was sent. If it went to a substitute and not to the key's own node (route.home), logs
+ * that and tries sooner to reconnect to that node. */
+void keyed_note_sent(const struct request *r);
+
+/* ---- pinned calls ---- */
+
+/*
+ * A call stays on the node that has run its before hook or permission callback (F-260). Two nodes with equal FunConfigs
+ * may still run different code, so a permission that one node has granted is not valid on another.
+ */
+
+/* Pins the request to the candidate node whose hook or callback has just answered. Does nothing if the hook ran on a
+ * node that is no candidate, or if a key decides the node. */
+void pin_to_asked_node(struct request *r);
+/* Returns whether the call must go to its first candidate, which has run its hook or callback. The pin does not hold
+ * for a retry or a keyed call, or once that node has become unusable. */
+bool pin_holds(const struct request *r);
+
+/* ---- silent nodes ---- */
+
+/*
+ * Work is kept away from a "silent" node, which has sent nothing for five seconds (F-7414). The connection to a frozen
+ * node stays open until Erlang's tick timeout. A live result's change stream (its twin) has no timeout of its own, and
+ * would hang for all that time.
+ */
+
+/* Records that some node is silent now, so that calls check their nodes for silence for the next moments. */
+void silence_note(struct gateway *gw);
+/* Returns whether the node is silent, and this request may go to another node instead. Must not be called between
+ * call_ops.begin and commit. */
+bool silence_should_avoid_node(const struct request *r, struct slice node);
+
+/* Returns the node's rank for this request, in which a silent node counts as avoided. Like call_node_rank(), it starts
+ * to connect to a node that is not connected. */
+static inline enum node_rank silence_node_rank(const struct request *r, struct slice node)
+{
+    const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
+    const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->silence_until_us;
+    if (may_be_silent && silence_should_avoid_node(r, node))
+        return NODE_RANK_AVOIDED;
+    return route_rank(&r->route, &r->gw->o.call, node, rank);
+}
 
 #endif

@@ -9,8 +9,8 @@
 
 #include <stdio.h>
 
-#include "functions/rules/twin.h"
 #include "../report/request_report.h"
+#include "functions/rules/twin.h"
 
 static struct rate_subject subject_of(const struct request *r, const struct asked *a)
 {

@@ -13,11 +13,6 @@ enum order_role order_role_of(const struct gateway *gw, const struct fun_config 
 enum step order_enter(struct request *r, enum order_role role, const struct session *who, struct failure *f);
 /* Returns the node of the channel's list before which the request belongs. */
 struct list *order_place_of(const struct request *r);
-/* Returns whether waiting for earlier requests of its channel has been the longest of the request's finished waits. */
-static inline bool order_has_delayed(const struct request *r)
-{
-    return r->wait.times.longest == AWAITS_TURN;
-}
 /* Lets the channel's next request begin, because r has had its reply or is ending. r must still be in its channel's
  * list. */
 void order_leave(struct request *r);
@@ -26,8 +21,5 @@ void order_leave(struct request *r);
 void line_request_ended(struct gateway *gw, struct line *line);
 /* Decrements line.unfinished, and frees the line when it reaches zero. */
 void line_release(struct gateway *gw, struct line *line);
-/* Registers a line that has taken over the in_order requests of a closed channel. If the same socket joins the topic
- * again, the new channel's requests wait for those of the line. */
-void order_line_begins(struct gateway *gw, struct line *line, struct slice topic);
 
 #endif

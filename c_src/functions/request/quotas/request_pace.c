@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "../record/request_wait.h"
+#include "../record/request_state.h"
 #include "request_share.h"
 
 /* The most requests that are resumed in one iteration of the event loop. */

@@ -14,13 +14,13 @@
  */
 #include "request_share.h"
 
-#include "base/shared_clients.h"
 #include "../answer/request_backlog.h"
-#include "../answer/request_large.h"
+#include "../answer/request_held.h"
+#include "../record/request_state.h"
+#include "../report/request_report.h"
+#include "base/shared_clients.h"
 #include "request_order.h"
 #include "request_queue.h"
-#include "../report/request_report.h"
-#include "../record/request_wait.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };

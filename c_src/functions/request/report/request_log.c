@@ -9,13 +9,12 @@
 
 #include <stdio.h>
 
-#include "../quotas/request_order.h"
+#include "../record/request_state.h"
 #include "base/development.h"
 #include "base/recent_failures.h"
 #include "base/text.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
-#include "../record/request_wait.h"
 
 enum { SHAPE_MAX = 600 };
 

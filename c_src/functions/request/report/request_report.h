@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_REQUEST_REPORT_H
 #define BEAMGATE_REQUEST_REPORT_H
 
-#include "../nodes/request_nodes.h"
+#include "../record/request_record.h"
 
 /* Logs the failure in one line, which includes the client's request_id (request_log.c). The line shows only the
  * structure of the reason, without its values; at the debug level a second line shows all of it. `class` is the
@@ -42,6 +42,16 @@ void request_count_repeated(const struct request *r, const struct failure *f);
  * channel gets its turn. */
 void request_note_unanswered(struct request *r, enum unanswered why);
 void request_note_turn(struct request *r);
+/* Counts an acknowledged call that will never run, and records the reason for the health checks. `why` must be a string
+ * constant or NULL. */
+void call_note_lost(const struct request *r, const char *why);
+/* Shows the health checks an acknowledged call that may not have finished, and does not count it as lost. */
+void call_note_cut_off(const struct request *r, const char *why);
+/* Returns whether the function itself has ended the call, by returning or raising. After any other end it is unknown
+ * how far the function got. */
+bool fate_is_own_end(enum call_outcome outcome, struct slice value);
+/* Sets error->has_not_run. If the client has asked for them, also sets error->outcome and error->is_interrupted. */
+void fate_tell(const struct request *r, struct response *error);
 
 /* If the exit reason holds an exception, adds the exception's name and top stack frame to the log line
  * (request_exception.c). */

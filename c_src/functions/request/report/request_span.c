@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "../record/request_wait.h"
+#include "../record/request_state.h"
 
 enum { OPEN_MAX = 1024 };
 

@@ -7,6 +7,7 @@
  * a rate limit counts. Texts of errors are, as the client reads them.
  */
 #include "request_report.h"
+
 #include "../record/request_terms.h"
 
 enum { FACTS = 4 };

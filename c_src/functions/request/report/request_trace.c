@@ -4,7 +4,8 @@
  * to tell tests that word.
  */
 #include "request_report.h"
-#include "../record/request_wait.h"
+
+#include "../record/request_state.h"
 
 static bool holds(struct slice wanted, struct slice got)
 {

@@ -1,8 +1,13 @@
-/* hook_view.c: writes a hook's Request as JSON, whatever terms it holds. See hook_view.h. */
-#include "hook_view.h"
+/* hook_answer.c: see hook_answer.h. */
+#include "hook_answer.h"
 
+#include "../quotas/request_share.h"
+#include "../record/request_state.h"
+#include "base/text.h"
 #include "codec/phash2.h"
 #include "codec/transcode.h"
+
+/* ---- the hook's Request as JSON, whatever terms it holds ---- */
 
 typedef bool put_fn(struct slice term, struct buf *out);
 
@@ -121,4 +126,91 @@ bool hook_view_put(struct slice request, struct buf *out)
     }
     buf_putc(out, '}');
     return exact;
+}
+
+/* ---- refusals ---- */
+
+/*
+ * The node has to be asked, because an exception's status comes from the application's implementation of
+ * Plug.Exception.
+ */
+
+static bool read_exception(struct slice reason, struct slice *exception)
+{
+    struct term_reader t = term_reader(reason);
+    return term_read_tuple_of(&t, 2) && term_skip(&t, exception) == BG_OK &&
+           term_map_has_atom(*exception, "__exception__", "true");
+}
+
+static bool keep_reason(struct request *r, struct slice reason)
+{
+    if (r->raised.reason.len == 0 && asker_fits(r->asker, &r->gw->kept, reason.len)) {
+        r->raised.reason = request_keep(r, reason);
+        share_weigh(r);
+    }
+    return r->raised.reason.len > 0 && buf_ok(&r->text);
+}
+
+bool raised_is_of_ash(struct slice exception)
+{
+    struct slice atom, module;
+    return term_map_get(exception, "__struct__", &atom) && term_as_atom(atom, &module) &&
+           slice_begins(module, slice_str("Elixir.Ash.Error."));
+}
+
+bool raised_ask(struct request *r, struct slice node, struct slice reason, call_done_fn *done)
+{
+    struct slice exception;
+    struct buf question = {0};
+    if (!is_on(r->gw->o.set.typed_errors) || !node.len || !read_exception(reason, &exception) ||
+        !keep_reason(r, reason))
+        return false;
+    term_put_tagged(&question, raised_is_of_ash(exception) ? "ash_status" : "error", 2);
+    term_put_raw(&question, exception);
+    const struct node_json_call call = {.kind = NODE_JSON_RESULT,
+                                        .terms = buf_slice(&question),
+                                        .count = 1,
+                                        .timeout_us = encoding_timeout_us(r),
+                                        .done = done,
+                                        .owner = r->gw,
+                                        .tag = r->self};
+    handle_t asked = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->raised.step) : HANDLE_NONE;
+    buf_fini(&question);
+    return wait_for_answer(r, asked);
+}
+
+int raised_read(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    struct slice json, key, item;
+    struct json_iter it;
+    struct err why;
+    int rc = node_json_read(outcome, value, &r->raised.step, &json, &why);
+    if (rc != BG_OK)
+        return rc;
+    if (json_kind(json) != JSON_ARRAY)
+        return BG_EINVAL;
+    json_iter_init(&it, json);
+    double status = json_iter_next(&it, &key, &item) && json_kind(item) == JSON_NUMBER ? json_number_double(item) : 0;
+    if (status < 400 || status > 499)
+        return BG_EINVAL;
+    r->error = (struct error_type){.status = (uint16_t)status, .code = (uint8_t)api_code_of_status((unsigned)status)};
+    return BG_OK;
+}
+
+void error_take_invalid_argument(struct request *r, struct slice value, struct failure *denial)
+{
+    struct term_reader t = term_reader(value);
+    struct slice tag, text, details, message;
+    if (!term_read_tuple_of(&t, 3) || term_skip(&t, &tag) != BG_OK || term_skip(&t, &text) != BG_OK ||
+        term_skip(&t, &details) != BG_OK || !term_is_atom(tag, "$invalid_argument") || !term_text(text, &message))
+        return;
+    const struct term_to_json_options options = {0};
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
+    struct err e;
+    if (term_to_json(details, &json, &options, &e) == BG_OK && buf_ok(&json))
+        request_keep_details(r, buf_slice(&json), &r->error);
+    buf_fini(&json);
+    denial->kind = FAILURE_ARGUMENTS;
+    denial->text = error_message_cut(message);
+    denial->words = NULL;
 }

@@ -1,5 +1,5 @@
 /*
- * request_client_queue.c: see request_client_queue.h. A queue is served in passes, in which a cursor moves from the
+ * node_wait_clients.c: see request_client_queue.h. A queue is served in passes, in which a cursor moves from the
  * oldest call to the newest. The call at the cursor is in one of three states:
  *
  *   parked  It has found no node. The pass wakes it; if it still finds none, the cursor moves on.
@@ -11,14 +11,13 @@
  * A node may appear in the middle of a pass. So when a call finds a node while earlier calls are parked, the pass
  * starts again once, and the earlier calls get the node first.
  */
-#include "request_client_queue.h"
-
 #include <stdlib.h>
 
 #include "../quotas/request_queue.h"
-#include "../record/request_wait.h"
+#include "../record/request_state.h"
 #include "base/log.h"
-#include "request_node_timer.h"
+#include "node_wait.h"
+#include "node_wait_internal.h"
 
 enum {
     PERIOD_US = 5000000,       /* While a client catches up, its queue must shrink within each such period. */

@@ -1,11 +1,15 @@
-/*
- * request_caller.c: writes the keys of request_info that describe the caller. All of it comes from the session, and
- * nothing from the payload.
- */
-#include "request_caller.h"
+/* request_info.c: see request_info.h. */
+#include "request_info.h"
 
+#include "answer/request_backlog.h"
+#include "answer/request_structs.h"
 #include "auth/token.h"
 #include "codec/term_pairs.h"
+#include "record/request_terms.h"
+
+/* ---- the caller ---- */
+
+/* All of this comes from the session, and nothing from the payload. */
 
 unsigned info_keys(char *const *names, uint32_t count)
 {
@@ -85,4 +89,64 @@ void caller_put_pairs(struct buf *out, const struct gateway_options *o, const st
         pair_key(out, "claims");
         session_put_claims(out, who, o->set.claims, o->set.claims_count);
     }
+}
+
+/* ---- the producer ---- */
+
+/* On the node, producer.ex of the Elixir package reads these keys. Older versions of the package ignore them. */
+
+/* Periodic checks of the scope are requested for every @expose stream, because only the node knows whether the
+ * function's module has a scope. */
+static bool asks_scope_checks(const struct request *r)
+{
+    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED && r->gw->o.set.scope_check_interval_ms > 0;
+}
+
+/* The package of 1.3 makes only the simplest check without this key, so every @expose stream gets it. */
+static bool asks_strict_checks(const struct request *r)
+{
+    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED;
+}
+
+static bool asks_permission_check(const struct request *r)
+{
+    return asks_strict_checks(r) && r->fc->permission_callback.present && !r->fc->callback_of_args;
+}
+
+/* Appends {Module, Function, {Request, ...}}: the call of the permission callback that allowed the stream, so that the
+ * producer can repeat it (F-7403). */
+static void put_permission_check(const struct request *r, const struct asked *a, struct buf *out)
+{
+    const struct mfa *callback = &r->fc->permission_callback;
+    term_put_atom(out, "permission_check");
+    term_put_tuple(out, 3);
+    term_put_atom_slice(out, callback->module);
+    term_put_atom_slice(out, callback->function);
+    term_put_tuple(out, 1 + callback->args_count);
+    put_request(out, a, &r->gw->o.json);
+    buf_add_slice(out, callback->args);
+}
+
+uint32_t producer_key_count(const struct request *r)
+{
+    return (uint32_t)encoding_suits_stream(r) + (credit_applies(r) ? CREDIT_KEY_COUNT : 0) +
+           (uint32_t)asks_scope_checks(r) + (uint32_t)asks_strict_checks(r) + (uint32_t)asks_permission_check(r);
+}
+
+void producer_put_pairs(const struct request *r, const struct asked *a, struct buf *out)
+{
+    if (encoding_suits_stream(r))
+        encoding_put_stream_pair(r, out);
+    if (credit_applies(r))
+        credit_put_pairs(r, out);
+    if (asks_scope_checks(r)) {
+        term_put_atom(out, "scope_check_interval_ms");
+        term_put_uint(out, r->gw->o.set.scope_check_interval_ms);
+    }
+    if (asks_strict_checks(r)) {
+        term_put_atom(out, "strict_checks");
+        term_put_atom(out, "true");
+    }
+    if (asks_permission_check(r))
+        put_permission_check(r, a, out);
 }

@@ -1,9 +1,12 @@
-/* request_caller.h: the keys of request_info that tell a function who calls it (E-1321). */
-#ifndef BEAMGATE_REQUEST_CALLER_H
-#define BEAMGATE_REQUEST_CALLER_H
+/*
+ * request_info.h: the keys of a function's request_info argument that describe its caller (E-1321), and those that tell
+ * the producer of an @expose stream what the gateway wants from it.
+ */
+#ifndef BEAMGATE_REQUEST_INFO_H
+#define BEAMGATE_REQUEST_INFO_H
 
-#include "../record/request_record.h"
 #include "auth/session_token.h"
+#include "record/request_record.h"
 
 /* Returns how many map entries caller_put_pairs() will append: those that the options ask for, and one more if the
  * caller has a session token. */
@@ -29,5 +32,10 @@ void caller_put_roles(struct buf *out, const char *key, const struct session *wh
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
 /* Returns the caller's session token, or an empty slice. It can be found even after the client has left. */
 struct slice caller_session_token(const struct request *r);
+
+/* Returns how many map entries producer_put_pairs() will append. It is 0 unless the request is an @expose stream. */
+uint32_t producer_key_count(const struct request *r);
+/* Appends the map entries for the stream's producer. Their number is producer_key_count(). */
+void producer_put_pairs(const struct request *r, const struct asked *a, struct buf *out);
 
 #endif

@@ -1,14 +1,36 @@
-/*
- * request_client_queue.h: keeps one client's calls to one service in order, once one of them has had to wait for a node
- * (E-174, E-175). A client is the user, or the connection if there is no user.
- *
- * Calls that are sent together run concurrently on the node. So acknowledged calls that have waited through an outage
- * "catch up": each is sent only when the previous one has ended.
- */
-#ifndef BEAMGATE_REQUEST_CLIENT_QUEUE_H
-#define BEAMGATE_REQUEST_CLIENT_QUEUE_H
+/* node_wait_internal.h: the one timer that serves the calls which wait for a node (E-174). */
+#ifndef BEAMGATE_NODE_WAIT_INTERNAL_H
+#define BEAMGATE_NODE_WAIT_INTERNAL_H
 
 #include "../record/request_record.h"
+
+/* The most calls of each kind of queue that are woken in one iteration of the event loop. */
+enum { NODE_QUEUE_TURN_CALLS = 256 };
+
+/* Returns whether any call is waiting for a node, or was until a moment ago. */
+static inline bool node_timer_runs(const struct gateway *gw)
+{
+    return timer_armed(&gw->node_queues.timer);
+}
+
+/* Starts the timer, unless it is running. Call this before creating a queue. Returns false without memory. */
+static inline bool node_timer_start(struct gateway *gw)
+{
+    struct node_queues *all = &gw->node_queues;
+    if (node_timer_runs(gw))
+        return true;
+    all->next_look_us = gw->o.timers->now_us + REQUEST_LOOK_AGAIN_US;
+    return timer_arm(gw->o.timers, &all->timer, all->next_look_us) == BG_OK;
+}
+
+/* Makes the timer fire in the next iteration of the event loop. The timer must be running, so this cannot run out of
+ * memory. */
+static inline void node_timer_hasten(struct gateway *gw)
+{
+    (void)timer_arm_in(gw->o.timers, &gw->node_queues.timer, 0);
+}
+
+/* ---- the clients' queues ---- */
 
 /* Adds the call to its client's queue, so that the client's later calls wait until this one has been sent. Returns
  * false without memory, or if the client has gone. */
@@ -24,14 +46,10 @@ void client_queue_set_catches_up(struct request *r, bool must_catch_up);
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us) MUST_CHECK;
 /* Takes a call out of its queue, if it is in one. */
 void client_queue_leave(struct request *r);
-/* Like client_queue_leave(), for a call that has ended. From now on it delays no later call. */
-void client_queue_note_end(struct request *r);
 
 /* Call this when a call has found a node. If earlier calls of its client may have to go first, makes the call wait and
  * returns true; request.go_on resumes it. */
 bool client_queue_wait_for_earlier(struct request *r) MUST_CHECK;
-/* Call this when a call that is in a client's queue has been sent to a node. */
-void client_queue_note_sent(struct request *r);
 /* Returns whether an earlier call of the same client to the same service has had to wait for a node, and has not ended
  * yet. */
 bool client_queue_has_backlog(const struct request *r);

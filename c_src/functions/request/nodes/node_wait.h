@@ -1,11 +1,11 @@
 /*
- * request_nodeless.h: decides which calls wait while their nodes are down or still booting, and for how long (E-175,
+ * node_wait.h: decides which calls wait while their nodes are down or still booting, and for how long (E-175,
  * E-216).
  */
-#ifndef BEAMGATE_REQUEST_NODELESS_H
-#define BEAMGATE_REQUEST_NODELESS_H
+#ifndef BEAMGATE_NODE_WAIT_H
+#define BEAMGATE_NODE_WAIT_H
 
-#include "request_node_timer.h"
+#include "node_wait_internal.h"
 
 enum clearance {
     CLEARANCE_GIVEN,
@@ -54,5 +54,42 @@ bool nodeless_would_fail(const struct request *r);
 /* Returns whether the function of an acknowledged async or none call has meanwhile been redefined as a stream. The call
  * can then no longer be run. */
 bool nodeless_has_become_stream(const struct request *r);
+
+/* Makes the request wait. request.go_on is called when there is news of any node, or at the deadline. Returns false,
+ * without waiting, if the request has already used up its time for these waits. */
+bool link_wait(struct request *r, enum awaited what);
+/* Returns whether the request should wait for another node that is almost ready, rather than use this node now
+ * (E-2215). */
+bool link_wait_is_better_than(const struct request *r, struct slice node);
+/* The callback of gateway.link_timer. It wakes all requests that are in link_wait(). */
+void on_link_late(struct timer *t);
+
+/* Returns the one deadline for all of the request's waits for its nodes. It counts from the first wait, or from now if
+ * there has been none. */
+uint64_t nodes_deadline_us(const struct request *r);
+/* Makes the request wait for its unknown nodes, and returns true; request.go_on resumes it. If the request's deadline
+ * has passed, fills in *refusal and returns false. */
+bool keyed_wait(struct request *r, struct failure *refusal) MUST_CHECK;
+void node_queues_init(struct gateway *gw);
+/* Frees the queues. Their requests must have been freed before. */
+void node_queues_fini(struct gateway *gw);
+/* Logs how many acknowledged calls were lost during the shutdown. Nothing else would show the total: the lines for
+ * single calls are rate-limited, and the metrics end with the process. */
+void node_queues_report_stop(const struct gateway *gw);
+/* Call this when nodes, connections or offers have changed. The first waiting calls look for a node again before this
+ * returns. */
+void node_queues_note_event(struct gateway *gw);
+
+/* Makes a keyed call wait for news of these unknown nodes. request.go_on resumes it, at until_us at the latest. The
+ * caller keeps its reference to the list, which may be NULL. Returns false without memory. */
+bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown, uint64_t until_us) MUST_CHECK;
+/* Call this when a call has found a node. If earlier waiting calls may have to go first, makes the call wait and
+ * returns true; request.go_on resumes it. */
+bool node_queue_wait_for_earlier(struct request *r) MUST_CHECK;
+
+/* Like client_queue_leave(), for a call that has ended. From now on it delays no later call. */
+void client_queue_note_end(struct request *r);
+/* Call this when a call that is in a client's queue has been sent to a node. */
+void client_queue_note_sent(struct request *r);
 
 #endif
