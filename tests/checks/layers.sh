@@ -2,7 +2,8 @@
 # Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
 # of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
 # libuv nor libwebsockets, also not through other headers.
-# At most six files call each other in a cycle. The folders in `larger` have older cycles, which may not grow.
+# At most six files call each other in a cycle, and two in functions/request. The other folders in `most_of` have older
+# cycles, which may not grow.
 # Usage: layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
 cd "$(dirname "$0")/../.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
@@ -24,10 +25,20 @@ FNR == 1 {
     from[++edges] = FILENAME
     # The server and its sub-folders are one layer, and include each other.
     if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|fleet|credentials|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
-    # So are functions/request and its sub-folders.
-    if (own ~ /^functions\/request/ && header ~ /^(\.\.\/)?((record|report|quotas|load|nodes|checks|answer)\/)?[^\/]*$/) {
+    # functions/request and its sub-folders are layers that include each other by relative paths. A header named
+    # *_internal.h is for its own folder alone.
+    if (own ~ /^functions\/request/ && header ~ /^(\.\.\/|[a-z]+\/)/ && (header ~ /^\./ || (own "/" folder(header)) in rank)) {
         to[edges] = folder(FILENAME) "/" header
         sub(/[^\/]*\/\.\.\//, "", to[edges])
+        other = folder(to[edges])
+        sub(/^c_src\//, "", other)
+        if (other !~ /^functions\/request/ || header ~ /_internal\.h$/) bad(FILENAME " includes " header ", which is private")
+        else if (rank[other] > rank[own]) bad(FILENAME " includes " header " of a higher layer")
+        next
+    }
+    # include/functions/request has what the rest of the program sees of all these layers.
+    if (own ~ /^functions\/request/ && header ~ /^functions\/request\/[^\/]*$/) {
+        to[edges] = "include/" header
         next
     }
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
@@ -51,13 +62,14 @@ END {
 find c_src -name '*.c' | sed 's|^c_src/||; s|\.c$|.o|' | (cd "$3" && xargs nm -A -P -g) | awk -v layers="$1" '
 function rank_of(file) {
     sub(/\/[^\/]*$/, "", file)
-    return rank[file ~ /^server\// ? "server" : file ~ /^functions\/request\// ? "functions/request" : file]
+    return rank[file ~ /^server\// ? "server" : file]
 }
 BEGIN {
     count = split(layers, name, " ")
     for (i = 1; i <= count; i++) rank[name[i]] = i
     count = split("net 9 edge 7 pages 10 config 8 ops/ctl 9 server 8", word, " ")
-    for (i = 1; i < count; i += 2) larger[rank[word[i]]] = word[i + 1]
+    for (i = 1; i < count; i += 2) most_of[rank[word[i]]] = word[i + 1]
+    for (layer in rank) if (layer ~ /^functions\/request/) most_of[rank[layer]] = 2
 }
 { sub(/\.o:$/, ".c", $1) }
 $3 == "U" { user[++uses] = $1; used[uses] = $2; next }
@@ -75,7 +87,7 @@ END {
             if (!(user[i] in is_listed)) files[rank_of(user[i]), ++files_count[rank_of(user[i])]] = user[i]
             is_listed[user[i]] = reaches[user[i], home[used[i]]] = 1
         }
-    for (layer in files_count) check_cycles(layer, files_count[layer], layer in larger ? larger[layer] : 6)
+    for (layer in files_count) check_cycles(layer, files_count[layer], layer in most_of ? most_of[layer] : 6)
     exit failed
 }
 function check_cycles(layer, count, most,    via, a, b, size) {

@@ -8,7 +8,6 @@
 #include "answer/request_backlog.h"
 #include "answer/request_held.h"
 #include "answer/request_lifecycle.h"
-#include "checks/request_admit.h"
 #include "checks/request_spec.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/request/request_work.h"
@@ -108,7 +107,6 @@ struct gateway *gateway_new(const struct gateway_options *o)
     request_list_init(&gw->abandoned);
     pace_init(gw);
     functions_init(gw);
-    admit_init(gw);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
     node_queues_init(gw);

@@ -447,6 +447,8 @@ void finish_failure(struct request *r, const struct failure *f)
         finish_detailed(r, f, SLICE_NONE, DETAIL_CALL);
     } else if (f->ending == ENDING_DENIED) {
         finish_denied(r, f);
+    } else if (f->ending == ENDING_NOT_RUN) {
+        finish_not_run(r, *f);
     } else {
         finish_with_text(r, f, f->text);
     }

@@ -56,9 +56,10 @@ struct backlog {
     struct block *first;
     struct block *last;
     const struct backlog_ops *ops;
-    size_t bytes;   /* total size of the waiting messages */
-    size_t largest; /* bytes of the largest message so far */
-    size_t weight;  /* memory that the backlog uses, in bytes */
+    size_t bytes;    /* total size of the waiting messages */
+    size_t largest;  /* bytes of the largest message so far */
+    size_t weight;   /* memory that the backlog and its blocks use, in bytes */
+    size_t attached; /* what share_attach() has last been told */
     struct encoded_ahead ahead;
     struct credit_account credit;
     bool has_end;
@@ -84,9 +85,12 @@ bool backlog_is_clear(const struct request *r)
     return !r->backlog && !waits_for_service(r) && !client_is_behind(r);
 }
 
-size_t backlog_weight(const struct request *r)
+void backlog_recount(struct request *r)
 {
-    return r->backlog->weight + r->backlog->ahead.counts.cap + r->backlog->ahead.json.cap;
+    struct backlog *b = r->backlog;
+    const size_t bytes = b->weight + b->ahead.counts.cap + b->ahead.json.cap;
+    share_attach(r, b->attached, bytes);
+    b->attached = bytes;
 }
 
 bool backlog_has_room(const struct request *r, size_t bytes)
@@ -128,6 +132,7 @@ static void drop_first_block(struct backlog *b)
     if (!b->first)
         b->last = NULL;
     b->weight -= sizeof(*block) + block->size;
+    backlog_recount(b->request);
     blob_unref(block->blob);
     free(block);
 }
@@ -144,6 +149,7 @@ void backlog_forget(struct request *r)
         timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
     buf_fini(&b->ahead.counts);
     buf_fini(&b->ahead.json);
+    share_attach(r, b->attached, 0);
     free(b);
     r->backlog = NULL;
     share_weigh(r);
@@ -273,6 +279,7 @@ static void append_block(struct backlog *b, struct block *block)
     *(b->last ? &b->last->next : &b->first) = block;
     b->last = block;
     b->weight += sizeof(*block) + block->size;
+    backlog_recount(b->request);
 }
 
 /* Makes sure that the last block has room for `bytes` bytes. Returns NULL, or the reason why that is not possible. */
@@ -335,6 +342,7 @@ static struct backlog *backlog_of(struct request *r)
         list_init(&r->backlog->turn);
         r->backlog->request = r;
         r->backlog->weight = sizeof(*r->backlog);
+        backlog_recount(r);
     }
     return r->backlog;
 }

@@ -37,8 +37,8 @@ bool backlog_is_clear(const struct request *r);
 /* Appends a message to the backlog. `last` says that it ends the stream. Returns NULL, or a text for the log that says
  * why the message cannot be kept. */
 const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops) MUST_CHECK;
-/* Returns how many bytes of memory the backlog uses. The request must have a backlog. */
-size_t backlog_weight(const struct request *r);
+/* Counts the backlog's memory for its request again. Call this when the buffers of backlog_ahead() have changed. */
+void backlog_recount(struct request *r);
 /* Returns whether, with `bytes` more, the backlog would still use at most half of its limit and half of its client's
  * memory quota. */
 bool backlog_has_room(const struct request *r, size_t bytes);

@@ -196,28 +196,25 @@ void large_fini(struct gateway *gw)
 
 /* ---- the value ---- */
 
-/* Stores a large value in request.large, without a copy where large_blob() allows that. Returns false without
- * memory. */
+/* Stores a large value in request.large, without a copy where large_blob() allows that. Returns false without memory.
+ */
 static bool large_keep(struct request *r, struct slice bytes)
 {
     struct blob *blob = large_blob(r->gw, &bytes);
     r->large = blob ? malloc(sizeof(*r->large)) : NULL;
-    if (r->large)
-        *r->large = (struct large){.blob = blob, .value = bytes};
-    else
+    if (!r->large) {
         blob_unref(blob);
-    return r->large != NULL;
+        return false;
+    }
+    *r->large = (struct large){.blob = blob, .value = bytes};
+    share_attach(r, 0, blob->bytes.len);
+    return true;
 }
 
 /* Returns the value that large_keep() has stored. */
 static struct slice large_value(const struct request *r)
 {
     return r->large->value;
-}
-
-size_t large_weight(const struct request *r)
-{
-    return r->large->blob->bytes.len;
 }
 
 bool large_is_converting(const struct request *r)
@@ -241,6 +238,7 @@ void large_forget(struct request *r)
     if (!r->large)
         return;
     leave_job(r);
+    share_attach(r, r->large->blob->bytes.len, 0);
     blob_unref(r->large->blob);
     free(r->large);
     r->large = NULL;

@@ -27,8 +27,6 @@ void held_forget(struct request *r);
  * conversion is done. */
 enum { PUSH_LATER = 1 };
 
-/* Returns how many bytes of memory the stored value keeps allocated. */
-size_t large_weight(const struct request *r);
 /* Releases the stored value, and abandons its conversion. Does nothing if there is no value. */
 void large_forget(struct request *r);
 /* Returns whether the conversion of the stored value is queued or running. */

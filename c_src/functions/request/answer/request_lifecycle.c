@@ -192,11 +192,18 @@ static void release(struct request *r)
     pool_give(gw, r);
 }
 
+static void on_abandoned_done(struct request *r, const struct failure *f)
+{
+    (void)f;
+    request_end_abandoned(r);
+}
+
 /* Keeps a request whose client no longer waits, but whose function still runs. The limits protect the nodes, so they
  * must count the call until it returns (E-217). */
 static void abandon(struct request *r)
 {
     request_enter(r, REQUEST_ABANDONED);
+    r->go_on = on_abandoned_done;
     wait_begin(r, AWAITS_ANSWER, NULL);
     asker_hold(r->gw, r->asker);
     buf_shrink(&r->args, REQUEST_KEEP_BYTES);

@@ -14,7 +14,8 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
 /* Ends the request, which may start queued requests. The caller must have sent the final answer, unless the client has
  * gone. If the function is still running on its node, the record lives on in the state REQUEST_ABANDONED. */
 void request_finish(struct request *r);
-/* Frees a request in REQUEST_ABANDONED once its call on the node has ended. This may start queued requests. */
+/* Frees a request in REQUEST_ABANDONED once its call on the node has ended. Its request.go_on does the same. This may
+ * start queued requests. */
 void request_end_abandoned(struct request *r);
 /* Cancels the request's pending call to a node, if it has one. That may be the call of its function, or of a hook,
  * callback or encoder. */

@@ -226,7 +226,9 @@ void structs_look_ahead(struct request *r, piece_value_fn *value_of)
         return;
     struct encoded_ahead *ahead = backlog_ahead(r);
     forget_ahead(ahead);
-    if (!buf_reserve(&ahead->counts, BATCH_PIECES * sizeof(uint32_t)))
+    const bool has_room = buf_reserve(&ahead->counts, BATCH_PIECES * sizeof(uint32_t)) != NULL;
+    backlog_recount(r);
+    if (!has_room)
         return;
     buf_init(&scratch, 0);
     for (int i = 0; i < BATCH_PIECES && backlog_peek(r, &walk, &msg) && (bytes += msg.len) <= BATCH_BYTES; i++) {
@@ -267,6 +269,7 @@ static void keep_ahead(struct request *r, struct slice json)
         forget_ahead(ahead);
         ahead->one_by_one = true;
     }
+    backlog_recount(r);
     share_weigh(r);
 }
 

@@ -335,9 +335,11 @@ static struct places *awaited(const struct request *r)
     return r->admission.function->places[r->admission.awaited];
 }
 
+static turn_fn on_turn;
+
 static bool join_lane(struct request *r, struct lane *lane)
 {
-    r->admission.lane = lane && places_wait(awaited(r), lane, r) ? lane : NULL;
+    r->admission.lane = lane && places_wait(awaited(r), lane, r, on_turn) ? lane : NULL;
     return r->admission.lane != NULL;
 }
 
@@ -413,7 +415,7 @@ static void look_for_new_nodes(struct request *r)
         refresh_nodes(r);
 }
 
-/* Offers a free slot to a waiting request; implements gateway.on_turn. Returns false if the request must stay in its
+/* Offers a free slot to a waiting request. Returns false if the request must stay in its
  * queue. If it is now blocked by another limit, or has other nodes, it moves to the matching queue. */
 static bool on_turn(struct request *r)
 {
@@ -434,11 +436,6 @@ static bool on_turn(struct request *r)
         r->go_on(r, has_all ? NULL : &no_memory);
     }
     return true;
-}
-
-void admit_init(struct gateway *gw)
-{
-    gw->on_turn = on_turn;
 }
 
 /* Returns the request's deadline in a queue that has lasted a long time. It counts from the request's arrival, so that

@@ -11,7 +11,6 @@
 /* The failure of a call that may already have run, and finds no free slot for its retry. */
 extern const struct failure admit_no_room_for_retry;
 
-void admit_init(struct gateway *gw);
 /* Returns whether one of the operator's limits would make the request wait now. Calls in other workers are not
  * considered. */
 bool admit_would_wait(struct request *r);

@@ -8,8 +8,6 @@
  */
 #include "request_hook.h"
 
-#include "../answer/request_answer.h"
-#include "../answer/request_lifecycle.h"
 #include "../load/request_balance.h"
 #include "../nodes/node_wait.h"
 #include "../nodes/request_nodes.h"
@@ -161,7 +159,7 @@ static struct request *unless_abandoned(struct request *r)
 {
     if (!r || !request_is(r, REQUEST_ABANDONED))
         return r;
-    request_end_abandoned(r);
+    r->go_on(r, NULL);
     return NULL;
 }
 
@@ -658,11 +656,11 @@ static void on_precheck_done(void *owner, uint64_t tag, enum call_outcome outcom
     if (!r)
         return;
     const struct failure f = precheck_failure(r, outcome);
-    struct failure wrong = {.kind = FAILURE_INTERNAL};
+    struct failure wrong = {.kind = FAILURE_INTERNAL, .ending = ENDING_NOT_RUN};
     if (outcome == CALL_RETURN)
         error_take_invalid_argument(r, value, &wrong);
     if (wrong.kind == FAILURE_ARGUMENTS)
-        finish_not_run(r, wrong);
+        r->go_on(r, &wrong);
     else
         r->go_on(r, fits ? NULL : &f);
 }

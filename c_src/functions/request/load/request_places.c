@@ -71,7 +71,7 @@ static void on_look(struct timer *t)
     if (p->may_exceed_share)
         p->next_poll_us = now_us + LOOK_US;
     for (struct lane *lane; turns < TURN_REQUESTS && has_work(p) && (lane = next_lane(p)) != NULL;) {
-        if (p->gw->on_turn(queue_first(&lane->queue)))
+        if (p->on_turn(queue_first(&lane->queue)))
             turns++;
         else
             lane->blocked_in = p->looks;
@@ -320,11 +320,12 @@ bool lane_is_lasting(const struct lane *lane, uint64_t after_us, uint64_t now_us
     return now_us - lane->began_us >= after_us;
 }
 
-bool places_wait(struct places *p, struct lane *lane, struct request *r)
+bool places_wait(struct places *p, struct lane *lane, struct request *r, turn_fn *on_turn)
 {
     if (!queue_reserve(&lane->queue, r))
         return false;
     queue_add(&lane->queue, r);
+    p->on_turn = on_turn;
     if (p->waiting++ > 0)
         return true;
     shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 1);

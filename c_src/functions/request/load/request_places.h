@@ -27,6 +27,10 @@ struct lane {
     uint64_t blocked_in;    /* the value of places.looks when the lane's first request last failed to get a slot */
 };
 
+/* Offers a free slot to the first request of a lane. It must either take the request out of the lane, or return false,
+ * which skips the lane until the next attempt. */
+typedef bool turn_fn(struct request *r);
+
 struct places {
     struct gateway *gw;
     uint32_t max;              /* the number of slots; if they are shared, for all workers together */
@@ -34,6 +38,7 @@ struct places {
     uint32_t waiting;          /* how many requests wait, in all lanes together */
     struct list lanes;         /* the lanes; the one that was served longest ago comes first */
     struct timer timer;        /* fires when the waiting requests should try again */
+    turn_fn *on_turn;
     uint64_t looks;
     bool has_new_room; /* whether a slot has become free since the waiting requests last tried */
     uint64_t refused;
@@ -115,10 +120,9 @@ struct lane *places_lane(struct places *p, struct place_need need) MUST_CHECK;
 /* Returns whether the lane has had waiting requests for at least after_us without a break. A younger queue counts as a
  * short burst, in which calls may wait longer (E-3102). */
 bool lane_is_lasting(const struct lane *lane, uint64_t after_us, uint64_t now_us);
-/* Adds the request to the lane. Returns false without memory. Whenever the request is the next in its lane and a slot
- * may be free, gateway.on_turn is called with it. That callback must either take the request out of the lane, or return
- * false, which skips the lane until the next attempt. */
-bool places_wait(struct places *p, struct lane *lane, struct request *r) MUST_CHECK;
+/* Adds the request to the lane. Returns false without memory. on_turn is called whenever the request is the next in its
+ * lane and a slot may be free. It is the same for all requests. */
+bool places_wait(struct places *p, struct lane *lane, struct request *r, turn_fn *on_turn) MUST_CHECK;
 /* Takes the request out of the lane. If the lane is then empty, it keeps its age (see lane_is_lasting()) for another
  * keep_us. */
 void places_leave(struct places *p, struct lane *lane, struct request *r, uint64_t keep_us);

@@ -14,8 +14,6 @@
  */
 #include "request_share.h"
 
-#include "../answer/request_backlog.h"
-#include "../answer/request_held.h"
 #include "../record/request_state.h"
 #include "../report/request_report.h"
 #include "base/shared_clients.h"
@@ -168,8 +166,7 @@ void share_weigh(struct request *r)
 {
     if (!list_linked(&r->in_channel))
         return;
-    size_t waiting = (r->backlog ? backlog_weight(r) : 0) + (r->large ? large_weight(r) : 0);
-    set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.bytes.cap + waiting);
+    set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.bytes.cap + r->share.attached);
 }
 
 void share_enter(struct request *r)

@@ -22,6 +22,13 @@ void share_leave(struct request *r);
 void share_abandon(struct request *r);
 /* Recounts the memory that a request in flight uses. Call this whenever its buffers have changed. */
 void share_weigh(struct request *r);
+
+/* Tells that memory which hangs on the request has changed its size. It counts from the next share_weigh() on. */
+static inline void share_attach(struct request *r, size_t bytes_before, size_t bytes)
+{
+    r->share.attached += (uint32_t)(bytes - bytes_before);
+}
+
 /* Takes a slot of the request's pool, or else reserves room in the pool's queue (E-210). Returns false without memory.
  * may_wait_first says that the request may first have to wait for something else, so it takes no slot yet.
  * share_why_no_room() must have returned NULL. */
