@@ -7,8 +7,9 @@
  *
  * Limits count what runs (E-217): each open call of a function holds what its asker and its pool are charged for.
  */
-#include "c_src/functions/request/record/request_record.h"
+#include "c_src/functions/request/quotas/request_share.h"
 #include "sim.h"
+#include "sim_inside.h"
 
 void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_config *fc, uint32_t nodes)
 {
@@ -114,13 +115,13 @@ static void check_promise(struct sim *s, const struct sim_request *q)
 
 static void stamp_abandoned(struct sim *s)
 {
-    list_each (r, const struct request, in_channel, &s->gw->abandoned.head) {
+    list_each (r, const struct request, in_channel, &share_abandoned(s->gw)->head) {
         struct sim_request *q = oracle_request_by_tag(s, r->self);
         sim_rule(s, r->call != HANDLE_NONE, "request %u keeps its place, and nothing runs", q->number);
         sim_rule(s, s->client[q->client].holds > 0, "request %u outlasts its asker", q->number);
         q->life.abandoned = s->step;
     }
-    sim_rule(s, s->metrics.value[METRIC_REQUESTS_ABANDONED] == s->gw->abandoned.count,
+    sim_rule(s, s->metrics.value[METRIC_REQUESTS_ABANDONED] == share_abandoned(s->gw)->count,
              "abandoned calls are miscounted");
 }
 
@@ -149,7 +150,8 @@ static void check_running(struct sim *s)
                  "client %u has more calls running than it is charged for (E-217)", i);
     uint32_t all = of_type[RESPONSE_SYNC] + of_type[RESPONSE_ASYNC] + of_type[RESPONSE_NONE] + of_type[RESPONSE_STREAM];
     sim_rule(s, s->bound == 0 || all <= s->bound, "%u calls run under a bound of %u (E-240)", all, s->bound);
-    const struct pool *pools = s->gw->pools;
+    const struct shares_view shares = inside_shares(s->gw);
+    const struct pool_view *pools = shares.pools;
     sim_rule(s, of_type[RESPONSE_ASYNC] + of_type[RESPONSE_NONE] <= pools[POOL_ASYNC].places.used,
              "more async calls run than have a place (E-217)");
     sim_rule(s, of_type[RESPONSE_STREAM] <= pools[POOL_STREAM].places.used, "more streams start than have a place");

@@ -8,7 +8,7 @@
  */
 #include <stdlib.h>
 
-#include "c_src/functions/request/record/request_record.h"
+#include "sim_inside.h"
 #include "sim.h"
 
 enum { TOLD_STARTED = 1, TOLD_STOPPED };
@@ -131,7 +131,7 @@ static void check_hooks(struct sim *s)
     sim_rule(s, s->told_hooks[0] == open[0], "%d before hooks were told to run, and %d do", s->told_hooks[0], open[0]);
     sim_rule(s, s->told_hooks[1] == open[1], "%d after hooks were told to run, and %d do", s->told_hooks[1], open[1]);
     int32_t kept = 0, running = 0;
-    for (const struct list *it = s->gw->after_hooks.next; it != &s->gw->after_hooks; it = it->next)
+    for (const struct list *it = inside_after_hooks(s->gw)->next; it != inside_after_hooks(s->gw); it = it->next)
         kept++;
     for (uint32_t i = 0; i < s->calls; i++)
         running += s->call[i]->asks == ASKS_AFTER && s->call[i]->state == CALL_OPEN;

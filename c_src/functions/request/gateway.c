@@ -8,6 +8,7 @@
 #include "answer/request_backlog.h"
 #include "answer/request_held.h"
 #include "answer/request_lifecycle.h"
+#include "answer/request_structs.h"
 #include "checks/request_spec.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/request/request_work.h"
@@ -15,8 +16,11 @@
 #include "load/request_function.h"
 #include "nodes/node_wait.h"
 #include "nodes/request_nodes.h"
+#include "nodes/request_ordering.h"
+#include "quotas/request_order.h"
 #include "quotas/request_pace.h"
 #include "quotas/request_share.h"
+#include "record/request_state.h"
 #include "report/request_report.h"
 #include "request_call.h"
 #include "request_stages.h"
@@ -44,7 +48,7 @@ void gateway_options_default(struct gateway_options *o)
 
 /* ---- start and end ---- */
 
-static struct breakers *breakers_of(struct gateway *gw)
+static bool breakers_init(struct gateway *gw)
 {
     const struct breaker_options o = {
         .threshold = gw->o.set.breaker_threshold,
@@ -54,7 +58,13 @@ static struct breakers *breakers_of(struct gateway *gw)
         .changed = call_breaker_changed,
         .ctx = gw,
     };
-    return breakers_new(&o);
+    gw->breakers = breakers_new(&o);
+    return gw->breakers != NULL;
+}
+
+static void breakers_fini(struct gateway *gw)
+{
+    breakers_free(gw->breakers);
 }
 
 static void on_exports_answer(void *ctx)
@@ -62,7 +72,15 @@ static void on_exports_answer(void *ctx)
     gateway_links_changed(ctx);
 }
 
-static void release_exports(const struct gateway *gw)
+static bool exports_init(struct gateway *gw)
+{
+    gw->exports = gw->o.exports ? gw->o.exports : node_exports_new(&gw->o.call, gw->o.timers);
+    if (gw->exports)
+        node_exports_watch(gw->exports, on_exports_answer, gw);
+    return gw->exports != NULL;
+}
+
+static void exports_fini(struct gateway *gw)
 {
     if (gw->o.exports)
         node_exports_watch(gw->exports, NULL, NULL);
@@ -70,8 +88,60 @@ static void release_exports(const struct gateway *gw)
         node_exports_free(gw->exports);
 }
 
+static bool times_init(struct gateway *gw)
+{
+    gw->times = function_times_new();
+    return gw->times != NULL;
+}
+
+static void times_fini(struct gateway *gw)
+{
+    function_times_free(gw->times);
+}
+
+/* The modules with state, each after those that it uses. They are freed in the reverse order, so the requests are gone
+ * before any other module ends. An init that fails leaves nothing to free. */
+static const struct {
+    bool (*init)(struct gateway *gw);
+    void (*fini)(struct gateway *gw);
+} modules[] = {
+    {times_init, times_fini},
+    {exports_init, exports_fini},
+    {breakers_init, breakers_fini},
+    {caller_texts_init, caller_texts_fini},
+    {waits_init, waits_fini},
+    {request_logs_init, request_logs_fini},
+    {traces_init, traces_fini},
+    {spans_init, spans_fini},
+    {exceptions_init, exceptions_fini},
+    {losses_init, losses_fini},
+    {share_init, share_fini},
+    {lines_init, lines_fini},
+    {pace_init, pace_fini},
+    {functions_init, functions_fini},
+    {nodes_init, nodes_fini},
+    {node_waits_init, node_waits_fini},
+    {ordering_init, ordering_fini},
+    {specs_init, specs_fini},
+    {after_hooks_init, after_hooks_fini},
+    {backlogs_init, backlogs_fini},
+    {structs_init, structs_fini},
+    {conversions_init, conversions_fini},
+    {stages_init, stages_fini},
+    {records_init, records_fini},
+};
+
+static void free_with_modules(struct gateway *gw, size_t count)
+{
+    while (count > 0)
+        modules[--count].fini(gw);
+    buf_fini(&gw->message);
+    free(gw);
+}
+
 struct gateway *gateway_new(const struct gateway_options *o)
 {
+    static struct telemetry nobody; /* It wants no event, and so never changes. */
     struct gateway *gw = calloc(1, sizeof(*gw));
     if (!gw)
         return NULL;
@@ -80,40 +150,14 @@ struct gateway *gateway_new(const struct gateway_options *o)
         gw->o.stream_call = o->call;
     if (!o->set.max_stream_backlog_bytes)
         gw->o.set.max_stream_backlog_bytes = o->set.max_result_bytes;
-    bool has_routes = nodes_init(gw);
-    gw->breakers = breakers_of(gw);
-    gw->exports = o->exports ? o->exports : node_exports_new(&o->call, o->timers);
-    gw->times = function_times_new();
-    gw->spans = o->span.ended ? open_spans_new() : NULL;
-    if (!has_routes || !gw->breakers || !gw->exports || !gw->times || (o->span.ended && !gw->spans)) {
-        free(gw->spans);
-        function_times_free(gw->times);
-        nodes_fini(gw);
-        breakers_free(gw->breakers);
-        release_exports(gw);
-        free(gw);
-        return NULL;
-    }
-    node_exports_watch(gw->exports, on_exports_answer, gw);
-    gw->telemetry = o->telemetry ? o->telemetry : &gw->nobody;
-    list_init(&gw->after_hooks);
-    lasting_init(&gw->after_alone, o->set.max_in_flight);
-    slots_init(&gw->requests, GATEWAY_IN_FLIGHT_MAX);
-    gw->in_flight = (struct common){COMMON_REQUESTS, o->set.max_in_flight, 0};
-    gw->kept = (struct common){COMMON_REQUEST_BYTES, o->set.max_kept_bytes, 0};
-    share_init(gw);
-    asker_init(&gw->others, 0, false);
-    list_init(&gw->lines);
-    request_list_init(&gw->abandoned);
-    pace_init(gw);
-    functions_init(gw);
-    list_init(&gw->for_link);
-    gw->link_timer.fn = on_link_late;
-    node_queues_init(gw);
-    backlogs_init(gw);
-    list_init(&gw->conversions);
+    gw->telemetry = o->telemetry ? o->telemetry : &nobody;
     gw->resume = request_resume;
-    gw->spare.gw = gw;
+    for (size_t i = 0; i < ARRAY_SIZE(modules); i++) {
+        if (!modules[i].init(gw)) {
+            free_with_modules(gw, i);
+            return NULL;
+        }
+    }
     return gw;
 }
 
@@ -122,30 +166,7 @@ void gateway_free(struct gateway *gw)
     if (!gw)
         return;
     (void)gateway_lines_end(gw);
-    requests_free(gw);
-    node_queues_fini(gw);
-    large_fini(gw);
-    pace_fini(gw);
-    functions_fini(gw);
-    after_hooks_forget(gw);
-    lasting_fini(&gw->after_alone);
-    timer_disarm(gw->o.timers, &gw->link_timer);
-    timer_disarm(gw->o.timers, &gw->backlog_timer);
-    send_queues_fini(gw);
-    specs_forget(gw, SLICE_NONE);
-    map_fini(&gw->specs);
-    map_fini(&gw->newest_lines);
-    slots_fini(&gw->requests);
-    nodes_fini(gw);
-    breakers_free(gw->breakers);
-    release_exports(gw);
-    function_times_free(gw->times);
-    free(gw->spans);
-    buf_fini(&gw->cause);
-    struct buf *const texts[] = {&gw->service, &gw->type, &gw->version, &gw->user, &gw->message, &gw->structs.found};
-    for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
-        buf_fini(texts[i]);
-    free(gw);
+    free_with_modules(gw, ARRAY_SIZE(modules));
 }
 
 /* ---- views ---- */
@@ -167,7 +188,7 @@ const struct function_times *gateway_times(const struct gateway *gw)
 
 uint32_t gateway_in_flight(const struct gateway *gw)
 {
-    return gw->requests.count - gw->abandoned.count;
+    return gw->requests.count - share_abandoned(gw)->count;
 }
 
 void gateway_each_work(const struct gateway *gw, uint32_t max, work_fn *fn, void *ctx)

@@ -311,7 +311,7 @@ static void on_error_known(struct request *r, const struct failure *f)
     if (buf_ok(&value)) {
         call_ended(r, origin, buf_slice(&value));
     } else {
-        r->gw->structs.known = false;
+        structs_done(r->gw);
         finish_failure(r, &unkept);
     }
     buf_fini(&value);

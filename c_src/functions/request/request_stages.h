@@ -7,4 +7,8 @@
 /* Resumes a request whose stage has waited. It is request.go_on until the call begins. */
 go_on_fn request_resume;
 
+/* These create and free gateway.names. */
+bool stages_init(struct gateway *gw) MUST_CHECK;
+void stages_fini(struct gateway *gw);
+
 #endif

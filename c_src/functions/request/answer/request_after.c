@@ -28,19 +28,19 @@ struct after_hook {
     bool told;
 };
 
+/* All hooks that have not ended. */
+struct after_hooks {
+    struct list running;
+    struct lasting alone; /* the quota for those that no request waits for */
+};
+
 static void hook_free(struct after_hook *h)
 {
     if (h->alone)
-        lasting_give(&h->gw->after_alone, h->asker, 1);
+        lasting_give(&h->gw->after_hooks->alone, h->asker, 1);
     list_remove(&h->all);
     fun_config_unref(h->fc);
     free(h);
-}
-
-void after_hooks_forget(struct gateway *gw)
-{
-    while (!list_empty(&gw->after_hooks))
-        hook_free(container_of(gw->after_hooks.next, struct after_hook, all));
 }
 
 /* E-047: an answer goes out, or has gone out, without its hook. r is NULL if no request waits for it. */
@@ -53,7 +53,7 @@ static void report_loss(struct gateway *gw, struct fun_config *fc, const struct 
 
 static bool run_alone(struct after_hook *h)
 {
-    h->alone = lasting_take(&h->gw->after_alone, h->asker, 1);
+    h->alone = lasting_take(&h->gw->after_hooks->alone, h->asker, 1);
     return h->alone;
 }
 
@@ -65,7 +65,7 @@ static struct after_hook *hook_new(const struct request *r, after_done_fn *done)
         return NULL;
     *h = (struct after_hook){
         .gw = r->gw, .fc = fun_config_ref(r->fc), .done = done, .asker = r->asker->id, .told = r->telemetry.is_on};
-    list_append(&r->gw->after_hooks, &h->all);
+    list_append(&r->gw->after_hooks->running, &h->all);
     if (done || run_alone(h))
         return h;
     hook_free(h);
@@ -181,4 +181,23 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
         r->after.hook = h;
     }
     return done != NULL;
+}
+
+bool after_hooks_init(struct gateway *gw)
+{
+    struct after_hooks *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    list_init(&all->running);
+    lasting_init(&all->alone, gw->o.set.max_in_flight);
+    gw->after_hooks = all;
+    return true;
+}
+
+void after_hooks_fini(struct gateway *gw)
+{
+    while (!list_empty(&gw->after_hooks->running))
+        hook_free(container_of(gw->after_hooks->running.next, struct after_hook, all));
+    lasting_fini(&gw->after_hooks->alone);
+    free(gw->after_hooks);
 }

@@ -12,10 +12,12 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
 /* Call this when the request ends, to let its running after hook finish in the background. Returns false if no hook is
  * running, or if the client's quota of background hooks is used up. */
 bool after_leave(struct request *r);
-/* Frees the records of all after hooks that are still running. */
-void after_hooks_forget(struct gateway *gw);
 /* Returns whether the after hook may turn this answer into a success. That is allowed only if the client is known to
  * have permission to call the function (E-044). */
 bool after_may_succeed(struct request *r, const struct response *resp);
+
+/* These create and free gateway.after_hooks. */
+bool after_hooks_init(struct gateway *gw) MUST_CHECK;
+void after_hooks_fini(struct gateway *gw);
 
 #endif

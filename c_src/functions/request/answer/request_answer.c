@@ -34,7 +34,7 @@ static const char too_large[] = "it is larger than requests.max_result_bytes, or
 /* client_ops.take has refused a result with rc, and gives no reason: a second conversion finds it. */
 static int explain_refusal(struct gateway *gw, struct slice result, int rc, struct err *e)
 {
-    const struct term_to_json_options options = {.structs = &gw->structs};
+    const struct term_to_json_options options = {.structs = structs_of(gw)};
     struct buf json = {.limit = gw->o.set.max_result_bytes};
     int again = result.len ? term_to_json(result, &json, &options, e) : BG_OK;
     if (again == BG_OK || again == BG_EMORE || !buf_ok(&json))
@@ -59,7 +59,7 @@ static int push(const struct request *r, const struct response *resp, struct err
         resp = &judged;
     }
     const struct client_ops *client = &r->gw->o.client;
-    struct term_structs *structs = &r->gw->structs;
+    struct term_structs *structs = structs_of(r->gw);
     struct slice request_id = request_text(r, r->request_id);
     const struct json_iter texts = structs->text;
     int taken = client->take ? client->take(client->ctx, r->channel, request_id, resp, structs) : BG_EGONE;
@@ -94,7 +94,7 @@ int request_push_large(struct request *r, const struct response *resp, struct er
     structs_ready(r);
     int rc = r->large ? large_push(r, resp, &bytes, e) : BG_EGONE;
     if (rc != BG_EGONE)
-        r->gw->structs.known = false;
+        structs_done(r->gw);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, bytes);
     return rc;
@@ -107,7 +107,7 @@ int request_push(struct request *r, const struct response *resp, struct err *e)
         return rc;
     structs_ready(r);
     rc = push(r, resp, e);
-    r->gw->structs.known = false; /* their texts were for this one */
+    structs_done(r->gw); /* their texts were for this one */
     return rc;
 }
 
@@ -178,7 +178,7 @@ static bool waits_for_client(struct request *r, const struct response *resp)
 {
     if (resp->error.ptr || large_is_converting(r) || !pace_wait(r, send_held))
         return false;
-    r->gw->structs.known = false;
+    structs_done(r->gw);
     return true;
 }
 

@@ -16,7 +16,7 @@ enum detail { DETAIL_CALL, DETAIL_RETURNED, DETAIL_STREAM, DETAIL_ENCODER };
 int request_push(struct request *r, const struct response *resp, struct err *e);
 /* Like request_push(), but only for a Response whose result is the large value that the request holds. That may also be
  * a nested_term that has no result_json yet. BG_EGONE means that nothing was done: the caller must convert the value on
- * the event loop, and gateway.structs is ready for that. */
+ * the event loop, and structs_of() is ready for that. */
 int request_push_large(struct request *r, const struct response *resp, struct err *e);
 /* Sends the Phoenix reply (phx_reply) for the request, with the status "ok". */
 void request_reply_ok(const struct request *r);

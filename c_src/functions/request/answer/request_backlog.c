@@ -11,8 +11,8 @@
  * client is behind with reading, its backlog is tried again a moment later. A client that does not read at all is
  * closed by its transport.
  *
- * Invariant: a backlog that waits only for its client or for its turn is in gw->backlogs, and the timer of that list is
- * armed.
+ * Invariant: a backlog that waits only for its client or for its turn is in backlogs.turns, and the timer of that list
+ * is armed.
  */
 #include "request_backlog.h"
 
@@ -51,7 +51,7 @@ struct block {
 };
 
 struct backlog {
-    struct list turn; /* entry in gw->backlogs */
+    struct list turn; /* entry in backlogs.turns */
     struct request *request;
     struct block *first;
     struct block *last;
@@ -64,6 +64,16 @@ struct backlog {
     struct credit_account credit;
     bool has_end;
     bool sending; /* whether send_slice() is running, which must not be entered twice */
+};
+
+/* The flow control of all streams. */
+struct backlogs {
+    struct gateway *gw;
+    struct list turns; /* the backlogs that wait for their client or for their turn */
+    struct timer timer;
+    struct blob *forwarded;  /* the memory of the large message that is being forwarded right now, or NULL */
+    struct buf busy_streams; /* the handles of the streams that have lately asked for credit */
+    struct timer sweep_timer;
 };
 
 static const char no_memory[] = "no memory";
@@ -96,7 +106,7 @@ void backlog_recount(struct request *r)
 bool backlog_has_room(const struct request *r, size_t bytes)
 {
     size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
-    return twice <= r->gw->o.set.max_stream_backlog_bytes && asker_fits(r->asker, &r->gw->kept, twice);
+    return twice <= r->gw->o.set.max_stream_backlog_bytes && share_has_memory(r, twice);
 }
 
 bool backlog_has_end(const struct request *r)
@@ -145,8 +155,8 @@ void backlog_forget(struct request *r)
     while (b->first)
         drop_first_block(b);
     list_remove(&b->turn);
-    if (list_empty(&r->gw->backlogs))
-        timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
+    if (list_empty(&r->gw->backlogs->turns))
+        timer_disarm(r->gw->o.timers, &r->gw->backlogs->timer);
     buf_fini(&b->ahead.counts);
     buf_fini(&b->ahead.json);
     share_attach(r, b->attached, 0);
@@ -157,15 +167,15 @@ void backlog_forget(struct request *r)
 
 /* ---- forwarding ---- */
 
-/* Puts the backlog at the end of gw->backlogs, unless it is there already. Returns false if there is no memory for the
- * timer. */
+/* Puts the backlog at the end of backlogs.turns, unless it is there already. Returns false if there is no memory for
+ * the timer. */
 static bool wait_for_turn(struct backlog *b)
 {
     struct gateway *gw = b->request->gw;
     if (list_linked(&b->turn))
         return true;
-    list_append(&gw->backlogs, &b->turn);
-    return timer_armed(&gw->backlog_timer) || timer_arm_in(gw->o.timers, &gw->backlog_timer, 0) == BG_OK;
+    list_append(&gw->backlogs->turns, &b->turn);
+    return timer_armed(&gw->backlogs->timer) || timer_arm_in(gw->o.timers, &gw->backlogs->timer, 0) == BG_OK;
 }
 
 /* Removes the first message and returns it. The bytes stay valid until their block is freed. */
@@ -185,9 +195,9 @@ static void pass_on(struct backlog *b, struct slice msg)
 {
     struct gateway *gw = b->request->gw;
     struct blob *blob = b->first->blob ? blob_keep(b->first->blob, &msg) : NULL;
-    gw->backlog_blob = blob;
+    gw->backlogs->forwarded = blob;
     b->ops->pass_on(b->request, msg);
-    gw->backlog_blob = NULL;
+    gw->backlogs->forwarded = NULL;
     blob_unref(blob);
 }
 
@@ -242,26 +252,20 @@ void backlog_send(struct request *r)
  * end of the list, behind the end_of_round marker. */
 static void on_turn(struct timer *t)
 {
-    struct gateway *gw = container_of(t, struct gateway, backlog_timer);
+    struct gateway *gw = container_of(t, struct backlogs, timer)->gw;
     struct list end_of_round;
     size_t cost = 0;
     list_init(&end_of_round);
-    list_append(&gw->backlogs, &end_of_round);
+    list_append(&gw->backlogs->turns, &end_of_round);
     /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
     (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US);
-    while (cost < TURN_BYTES && gw->backlogs.next != &end_of_round)
-        cost += send_slice(container_of(list_pop(&gw->backlogs), struct backlog, turn)->request);
+    while (cost < TURN_BYTES && gw->backlogs->turns.next != &end_of_round)
+        cost += send_slice(container_of(list_pop(&gw->backlogs->turns), struct backlog, turn)->request);
     list_remove(&end_of_round);
-    if (list_empty(&gw->backlogs))
+    if (list_empty(&gw->backlogs->turns))
         timer_disarm(gw->o.timers, t);
     else if (cost > 0)
         (void)timer_arm_in(gw->o.timers, t, 0);
-}
-
-void backlogs_init(struct gateway *gw)
-{
-    list_init(&gw->backlogs);
-    gw->backlog_timer.fn = on_turn;
 }
 
 /* ---- adding messages ---- */
@@ -269,8 +273,8 @@ void backlogs_init(struct gateway *gw)
 struct blob *large_blob(const struct gateway *gw, struct slice *part)
 {
     const struct large_ops *ops = &gw->o.large;
-    if (gw->backlog_blob)
-        return blob_keep(gw->backlog_blob, part);
+    if (gw->backlogs->forwarded)
+        return blob_keep(gw->backlogs->forwarded, part);
     return blob_keep(ops->packet ? ops->packet(ops->ctx) : NULL, part);
 }
 
@@ -294,7 +298,7 @@ static const char *make_room(struct backlog *b, size_t bytes)
     /* A big message gets a block of its exact size, so that little space is wasted when the next one does not fit. */
     if (bytes > size / 8)
         size = bytes;
-    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + size))
+    if (!share_has_memory(r, sizeof(struct block) + size))
         return no_share;
     struct block *block = malloc(sizeof(*block) + size);
     if (!block)
@@ -320,7 +324,7 @@ static const char *add_copy(struct backlog *b, struct slice msg)
 static const char *add_large(struct backlog *b, struct slice msg)
 {
     const struct request *r = b->request;
-    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + msg.len))
+    if (!share_has_memory(r, sizeof(struct block) + msg.len))
         return no_share;
     struct blob *blob = large_blob(r->gw, &msg);
     struct block *block = blob ? malloc(sizeof(*block)) : NULL;
@@ -410,8 +414,8 @@ static void sweep(struct request *r)
 
 static void on_sweep(struct timer *t)
 {
-    struct gateway *gw = container_of(t, struct gateway, busy_streams_timer);
-    struct buf *busy = &gw->busy_streams;
+    struct gateway *gw = container_of(t, struct backlogs, sweep_timer)->gw;
+    struct buf *busy = &gw->backlogs->busy_streams;
     size_t kept = 0;
     for (size_t at = 0; at < busy->len; at += sizeof(handle_t)) {
         handle_t handle;
@@ -434,11 +438,11 @@ static void on_sweep(struct timer *t)
 static void add_busy(struct request *r)
 {
     struct gateway *gw = r->gw;
-    gw->busy_streams_timer.fn = on_sweep;
-    if (!timer_armed(&gw->busy_streams_timer) && timer_arm_in(gw->o.timers, &gw->busy_streams_timer, SWEEP_US) != BG_OK)
+    if (!timer_armed(&gw->backlogs->sweep_timer) &&
+        timer_arm_in(gw->o.timers, &gw->backlogs->sweep_timer, SWEEP_US) != BG_OK)
         return;
-    buf_add(&gw->busy_streams, &r->self, sizeof(r->self));
-    r->stream.is_busy = buf_ok(&gw->busy_streams);
+    buf_add(&gw->backlogs->busy_streams, &r->self, sizeof(r->self));
+    r->stream.is_busy = buf_ok(&gw->backlogs->busy_streams);
 }
 
 /* Call this when a stream's request for credit is handled, which is the sign of a bulk stream. If memory runs out, the
@@ -451,12 +455,6 @@ static void send_queue_note_credit(struct request *r)
         shorten(r, true);
     else
         add_busy(r);
-}
-
-void send_queues_fini(struct gateway *gw)
-{
-    timer_disarm(gw->o.timers, &gw->busy_streams_timer);
-    buf_fini(&gw->busy_streams);
 }
 
 /* ---- credit ---- */
@@ -538,7 +536,7 @@ static int grant(const struct request *r, struct slice pid, uint64_t bytes)
 
 static bool may_grant_early(const struct request *r)
 {
-    const struct common *kept = &r->gw->kept;
+    const struct common *kept = share_memory(r->gw);
     size_t spare_share = kept->total / SPARE_SHARE_FRACTION + SPARE_SHARE_WINDOWS * window_bytes(r);
     bool fits_backlog = r->backlog->bytes + SPARE_WINDOWS * window_bytes(r) <= r->gw->o.set.max_stream_backlog_bytes;
     bool fits_share = asker_fits(r->asker, kept, spare_share);
@@ -577,4 +575,25 @@ int credit_answer(struct request *r, struct slice msg)
         return grant(r, asked.pid, asked.bytes);
     r->backlog->credit.queued -= asked.bytes;
     return settle(r, asked.pid);
+}
+
+bool backlogs_init(struct gateway *gw)
+{
+    struct backlogs *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    all->gw = gw;
+    list_init(&all->turns);
+    all->timer.fn = on_turn;
+    all->sweep_timer.fn = on_sweep;
+    gw->backlogs = all;
+    return true;
+}
+
+void backlogs_fini(struct gateway *gw)
+{
+    timer_disarm(gw->o.timers, &gw->backlogs->timer);
+    timer_disarm(gw->o.timers, &gw->backlogs->sweep_timer);
+    buf_fini(&gw->backlogs->busy_streams);
+    free(gw->backlogs);
 }

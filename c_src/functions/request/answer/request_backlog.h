@@ -31,7 +31,6 @@ struct backlog_walk {
     size_t at;
 };
 
-void backlogs_init(struct gateway *gw);
 /* Returns whether a new message of the stream can be forwarded at once, without going through the backlog. */
 bool backlog_is_clear(const struct request *r);
 /* Appends a message to the backlog. `last` says that it ends the stream. Returns NULL, or a text for the log that says
@@ -81,7 +80,9 @@ int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
 
 /* Restores the usual length of the client's send queue, if this stream has shortened it. */
 void send_queue_restore(struct request *r);
-/* Frees the list of busy streams, and stops its timer. */
-void send_queues_fini(struct gateway *gw);
+
+/* These create and free gateway.backlogs. */
+bool backlogs_init(struct gateway *gw) MUST_CHECK;
+void backlogs_fini(struct gateway *gw);
 
 #endif

@@ -8,9 +8,9 @@
  * Only one job runs at a time, which limits the memory for its output. The waiting values count against their clients'
  * quotas, and the clients are served round-robin.
  *
- * Invariants: a job is either in gw->conversions or is gw->converting. While it runs, the other thread touches only its
- * `work` member, and the event loop only the other members. If its request or even the gateway ends meanwhile, the job
- * is freed when it is done.
+ * Invariants: a job is either in conversions.queue or is conversions.running. While it runs, the other thread touches
+ * only its `work` member, and the event loop only the other members. If its request or even the gateway ends meanwhile,
+ * the job is freed when it is done.
  */
 #include "request_held.h"
 
@@ -27,6 +27,12 @@ struct large {
     struct blob *blob;
     struct slice value;
     struct conversion *job; /* the value's conversion, while that is queued or running; otherwise NULL */
+};
+
+/* All conversions. */
+struct conversions {
+    struct list queue;
+    struct conversion *running; /* the one on the other thread; NULL: none */
 };
 
 /* The part of a conversion that the other thread reads and writes. */
@@ -131,10 +137,10 @@ static void conversion_free(struct conversion *c)
 
 static void run_next(struct gateway *gw)
 {
-    if (gw->converting || list_empty(&gw->conversions))
+    if (gw->conversions->running || list_empty(&gw->conversions->queue))
         return;
-    gw->converting = container_of(list_pop(&gw->conversions), struct conversion, queue);
-    gw->o.large.offload(gw->o.large.ctx, &gw->converting->offloaded);
+    gw->conversions->running = container_of(list_pop(&gw->conversions->queue), struct conversion, queue);
+    gw->o.large.offload(gw->o.large.ctx, &gw->conversions->running->offloaded);
 }
 
 static void leave_job(struct request *r);
@@ -143,8 +149,8 @@ static void leave_job(struct request *r);
  * client, and are converted later (E-013). */
 static void put_off_for_full_clients(struct gateway *gw)
 {
-    while (!list_empty(&gw->conversions)) {
-        struct request *r = container_of(gw->conversions.next, struct conversion, queue)->request;
+    while (!list_empty(&gw->conversions->queue)) {
+        struct request *r = container_of(gw->conversions->queue.next, struct conversion, queue)->request;
         if (r->held.kind != HELD_RESULT || !pace_is_full(r))
             return;
         if (!pace_wait(r, r->go_on))
@@ -164,7 +170,7 @@ static void on_converted(struct offloaded *offloaded)
     conversion_free(c);
     if (!gw)
         return;
-    gw->converting = NULL;
+    gw->conversions->running = NULL;
     put_off_for_full_clients(gw);
     run_next(gw);
 }
@@ -173,25 +179,20 @@ static void on_converted(struct offloaded *offloaded)
  * other jobs of that round. */
 static void enqueue(struct gateway *gw, struct conversion *c)
 {
-    struct list *before = &gw->conversions;
-    const struct conversion *running = gw->converting;
+    struct list *before = &gw->conversions->queue;
+    const struct conversion *running = gw->conversions->running;
     if (running)
         c->round = running->round + (running->request && running->request->asker == c->request->asker);
-    for (struct list *it = gw->conversions.next; it != &gw->conversions; it = it->next) {
+    for (struct list *it = gw->conversions->queue.next; it != &gw->conversions->queue; it = it->next) {
         const struct conversion *other = container_of(it, struct conversion, queue);
         if (other->request->asker == c->request->asker)
             c->round = other->round + 1;
     }
-    while (before->prev != &gw->conversions && container_of(before->prev, struct conversion, queue)->round > c->round)
+    while (before->prev != &gw->conversions->queue &&
+           container_of(before->prev, struct conversion, queue)->round > c->round)
         before = before->prev;
     list_append(before, &c->queue);
     run_next(gw);
-}
-
-void large_fini(struct gateway *gw)
-{
-    if (gw->converting)
-        gw->converting->gw = NULL;
 }
 
 /* ---- the value ---- */
@@ -227,7 +228,7 @@ static void leave_job(struct request *r)
     struct conversion *c = r->large->job;
     r->large->job = NULL;
     wait_end_if(r, AWAITS_CONVERSION);
-    if (c && c == r->gw->converting)
+    if (c && c == r->gw->conversions->running)
         c->request = NULL;
     else if (c)
         conversion_free(c);
@@ -247,7 +248,7 @@ void large_forget(struct request *r)
 bool held_keep_large(struct request *r, enum held_kind kind, struct slice bytes)
 {
     assert_always(!answer_is_held(r));
-    if (!asker_fits(r->asker, &r->gw->kept, bytes.len) || !large_keep(r, bytes))
+    if (!share_has_memory(r, bytes.len) || !large_keep(r, bytes))
         return false;
     r->held.kind = kind;
     share_weigh(r);
@@ -259,7 +260,7 @@ bool held_keep(struct request *r, enum held_kind kind, struct slice bytes)
     assert_always(!answer_is_held(r));
     if (large_is(r->gw, bytes) && held_keep_large(r, kind, bytes))
         return true;
-    if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
+    if (!share_has_memory(r, bytes.len))
         return false;
     /* Reserve one byte more, so that even an empty value has an address. A Response whose error pointer is NULL counts
      * as a success, so an error with an empty text would otherwise turn into one. */
@@ -308,14 +309,14 @@ void held_forget(struct request *r)
  * delivered, so the job must keep a reference to it. Returns false without memory. */
 static bool take_structs(struct conversion *c, struct request *r)
 {
-    const struct term_structs *structs = &r->gw->structs;
+    const struct term_structs *structs = structs_of(r->gw);
     struct work *w = &c->work;
     w->structs = (struct term_structs){
         .known = structs->known, .overridden = overridden, .ctx = w, .plain_decimals = structs->plain_decimals};
     w->overrides = structs->overridden(structs->ctx);
     if (!structs->known)
         return true;
-    struct slice texts = r->gw->structs_json;
+    struct slice texts = structs_json(r->gw);
     c->texts = large_blob(r->gw, &texts);
     json_iter_init(&w->structs.text, texts);
     return c->texts != NULL;
@@ -345,13 +346,13 @@ static int begin(struct request *r, const struct response *resp, struct slice te
     return PUSH_LATER;
 }
 
-/* Moves the structs that the first pass has found to gateway.structs, where structs_ask() expects them after a
+/* Moves the structs that the first pass has found to structs_of(), where structs_ask() expects them after a
  * conversion on the event loop. */
 static void give_structs(struct gateway *gw, struct work *w)
 {
-    buf_fini(&gw->structs.found);
-    gw->structs.found = w->structs.found;
-    gw->structs.count = w->structs.count;
+    buf_fini(&structs_of(gw)->found);
+    structs_of(gw)->found = w->structs.found;
+    structs_of(gw)->count = w->structs.count;
     buf_init(&w->structs.found, 0);
 }
 
@@ -388,4 +389,21 @@ int large_push(struct request *r, const struct response *resp, size_t *bytes, st
     leave_job(r);
     *bytes = c->work.json_bytes;
     return deliver(r, &c->work, e);
+}
+
+bool conversions_init(struct gateway *gw)
+{
+    struct conversions *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    list_init(&all->queue);
+    gw->conversions = all;
+    return true;
+}
+
+void conversions_fini(struct gateway *gw)
+{
+    if (gw->conversions->running) /* It frees itself when it is done. */
+        gw->conversions->running->gw = NULL;
+    free(gw->conversions);
 }

@@ -36,8 +36,9 @@ bool large_is_converting(const struct request *r);
  * returns the same as request_push(), and sets *bytes to the size of the JSON. BG_EGONE means that nothing was done,
  * and the caller must send the Response in the ordinary way. */
 int large_push(struct request *r, const struct response *resp, size_t *bytes, struct err *e) MUST_CHECK;
-/* Detaches a running conversion from the gateway, so that it frees itself when it is done. All requests must have been
- * freed before. */
-void large_fini(struct gateway *gw);
+
+/* These create and free gateway.conversions. */
+bool conversions_init(struct gateway *gw) MUST_CHECK;
+void conversions_fini(struct gateway *gw);
 
 #endif

@@ -25,6 +25,17 @@
 #define ASAN_UNPOISON_MEMORY_REGION(at, size) ((void)0)
 #endif
 
+enum { POOL_MAX = 1024 /* the most free records that are kept for reuse */ };
+
+/* The records that hold no request in flight. */
+struct records {
+    struct request *pool[POOL_MAX]; /* free records, kept for reuse */
+    uint32_t pooled;
+    struct request refused; /* the record that sends a refusal when a limit allows no new record */
+    const char *why_refused;
+    uint64_t arrivals; /* how many requests have arrived so far */
+};
+
 static void request_fini(struct request *r)
 {
     wait_end(r);
@@ -42,7 +53,7 @@ static void request_fini(struct request *r)
 
 static struct request *pool_take(struct gateway *gw)
 {
-    struct request *r = gw->pooled > 0 ? gw->pool[--gw->pooled] : calloc(1, sizeof(*r));
+    struct request *r = gw->records->pooled > 0 ? gw->records->pool[--gw->records->pooled] : calloc(1, sizeof(*r));
     if (!r)
         return NULL;
     ASAN_UNPOISON_MEMORY_REGION(r, sizeof(*r));
@@ -52,12 +63,12 @@ static struct request *pool_take(struct gateway *gw)
 
 static void pool_give(struct gateway *gw, struct request *r)
 {
-    if (gw->pooled >= POOL_MAX) {
+    if (gw->records->pooled >= POOL_MAX) {
         request_fini(r);
         free(r);
         return;
     }
-    gw->pool[gw->pooled++] = r;
+    gw->records->pool[gw->records->pooled++] = r;
     ASAN_POISON_MEMORY_REGION(r, sizeof(*r));
 }
 
@@ -88,19 +99,24 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     if (r && self == HANDLE_NONE)
         pool_give(gw, r);
     if (self == HANDLE_NONE) {
-        r = &gw->spare;
-        gw->spare_reason = refusal ? refusal : "no memory";
+        r = &gw->records->refused;
+        gw->records->why_refused = refusal ? refusal : "no memory";
     }
     clear_record(gw, r);
     r->self = self;
     r->waiting = waiting;
-    r->asker = waiting->asker ? waiting->asker : &gw->others;
+    r->asker = waiting->asker ? waiting->asker : share_asker_of_rpc(gw);
     r->channel = channel;
     request_begin(r);
     r->since_us = gw->o.timers->now_us;
-    r->ticket.arrival = ++gw->arrivals;
+    r->ticket.arrival = ++gw->records->arrivals;
     r->result = RESULT_DROPPED;
     return r;
+}
+
+const char *request_why_refused(const struct gateway *gw)
+{
+    return gw->records->why_refused;
 }
 
 /* Counts the finished request in the metrics, by its result. No other function counts requests this way. */
@@ -230,8 +246,7 @@ void request_finish(struct request *r)
     }
     if (line)
         line_request_ended(gw, line);
-    if (share_has_queued(gw))
-        share_queue_run(gw); /* This may start other requests, so it comes after this one has been cleaned up. */
+    share_queue_run(gw); /* This may start other requests, so it comes after this one has been cleaned up. */
 }
 
 void request_end_abandoned(struct request *r)
@@ -245,29 +260,12 @@ void request_end_abandoned(struct request *r)
 
 void gateway_cancel_abandoned(struct gateway *gw)
 {
-    while (!list_empty(&gw->abandoned.head)) {
-        struct request *r = container_of(gw->abandoned.head.next, struct request, in_channel);
+    const struct list *abandoned = &share_abandoned(gw)->head;
+    while (!list_empty(abandoned)) {
+        struct request *r = container_of(abandoned->next, struct request, in_channel);
         request_cancel_call(r);
         request_end_abandoned(r);
     }
-}
-
-void requests_free(struct gateway *gw)
-{
-    struct request *r;
-    gw->queue_held = true;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
-        admit_forget(r);
-        share_place_free(r);
-        list_remove(&r->in_channel);
-        request_fini(r);
-    }
-    while (gw->pooled > 0) {
-        r = pool_take(gw);
-        request_fini(r);
-        free(r);
-    }
-    request_fini(&gw->spare);
 }
 
 /* ---- payload and arguments ---- */
@@ -315,7 +313,7 @@ static bool should_keep_payload(const struct request *r)
     bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;
     /* The threshold is a quarter, because one client may use only half of the memory, and still needs room for its next
      * call or result. */
-    bool is_memory_ample = r->gw->kept.used < r->gw->o.set.max_kept_bytes / 4;
+    bool is_memory_ample = share_memory(r->gw)->used < r->gw->o.set.max_kept_bytes / 4;
     return is_small || is_memory_ample || choice_is_in_doubt(r);
 }
 
@@ -331,4 +329,35 @@ void kept_note_last_round(struct request *r)
         r->has_dropped_args = true;
     }
     share_weigh(r);
+}
+
+bool records_init(struct gateway *gw)
+{
+    struct records *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    all->refused.gw = gw;
+    slots_init(&gw->requests, GATEWAY_IN_FLIGHT_MAX);
+    gw->records = all;
+    return true;
+}
+
+void records_fini(struct gateway *gw)
+{
+    struct request *r;
+    share_hold_queue(gw, true);
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
+        admit_forget(r);
+        share_place_free(r);
+        list_remove(&r->in_channel);
+        request_fini(r);
+    }
+    while (gw->records->pooled > 0) {
+        r = pool_take(gw);
+        request_fini(r);
+        free(r);
+    }
+    request_fini(&gw->records->refused);
+    slots_fini(&gw->requests);
+    free(gw->records);
 }

@@ -190,8 +190,8 @@ static enum delivery push_first(struct request *r, struct slice value)
     int rc = request_push_large(r, &first, &e);
     if (rc != BG_EGONE)
         return rc == BG_OK ? DELIVERED : not_written(r, rc, "result cannot be sent", &e);
-    rc = response_put(&json, request_text(r, r->request_id), &nested, &r->gw->structs, &e);
-    r->gw->structs.known = false;
+    rc = response_put(&json, request_text(r, r->request_id), &nested, structs_of(r->gw), &e);
+    structs_done(r->gw);
     first.result_json = buf_slice(&json);
     enum delivery how = rc == BG_OK ? push_chunk(r, &first) : not_written(r, rc, "result cannot be sent", &e);
     buf_fini(&json);

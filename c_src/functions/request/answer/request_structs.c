@@ -10,6 +10,7 @@
 #include "request_structs.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "../quotas/request_share.h"
 #include "../record/request_state.h"
@@ -24,6 +25,24 @@ enum { BATCH_BYTES = 256 * 1024, BATCH_PIECES = 1024 };
 /* How long a node's overrides are cached. The node is then asked again, because it may have loaded new code. */
 #define OVERRIDES_US UINT64_C(10000000)
 
+/* A cache entry that says for which of the structs that the gateway can encode itself (dates, decimals, sets) a node
+ * has its own Nestru.Encoder. `forms` has one bit for each of them. */
+struct node_overrides {
+    uint64_t node;       /* hash of the node's name */
+    uint64_t expires_us; /* when to ask the node again; 0 after the node has been down */
+    uint8_t forms;
+};
+
+/* The structs of the one result that is being written, and the nodes' overrides. */
+struct struct_encoding {
+    struct term_structs terms;
+    struct slice json; /* the node's JSON array of encoded structs, over which terms.text iterates */
+    handle_t failed;   /* the request whose structs its node has just failed to encode */
+    struct err error;  /* why the node has failed to encode them */
+    struct node_overrides overrides[256];
+    uint32_t overrides_count;
+};
+
 /* ---- for which of the built-in struct types a node has its own encoder ---- */
 
 static uint64_t node_hash(struct slice node)
@@ -34,21 +53,21 @@ static uint64_t node_hash(struct slice node)
 static struct node_overrides *cached(struct gateway *gw, struct slice node)
 {
     uint64_t hash = node_hash(node);
-    for (uint32_t i = 0; i < gw->overrides_count; i++)
-        if (gw->overrides[i].node == hash)
-            return &gw->overrides[i];
+    for (uint32_t i = 0; i < gw->structs->overrides_count; i++)
+        if (gw->structs->overrides[i].node == hash)
+            return &gw->structs->overrides[i];
     return NULL;
 }
 
 /* Returns an unused cache entry. If the cache is full, returns the entry that expires first, to be overwritten. */
 static struct node_overrides *free_entry(struct gateway *gw)
 {
-    struct node_overrides *oldest = gw->overrides;
-    if (gw->overrides_count < ARRAY_SIZE(gw->overrides))
-        return &gw->overrides[gw->overrides_count++];
-    for (uint32_t i = 1; i < gw->overrides_count; i++)
-        if (gw->overrides[i].expires_us < oldest->expires_us)
-            oldest = &gw->overrides[i];
+    struct node_overrides *oldest = gw->structs->overrides;
+    if (gw->structs->overrides_count < ARRAY_SIZE(gw->structs->overrides))
+        return &gw->structs->overrides[gw->structs->overrides_count++];
+    for (uint32_t i = 1; i < gw->structs->overrides_count; i++)
+        if (gw->structs->overrides[i].expires_us < oldest->expires_us)
+            oldest = &gw->structs->overrides[i];
     return oldest;
 }
 
@@ -121,8 +140,8 @@ static bool read_overrides(struct slice value, unsigned *forms)
 
 static void fail(struct request *r, const char *why)
 {
-    r->gw->structs_failed = r->self;
-    (void)err_set(&r->gw->structs_error, BG_EINVAL, 0, "%s", why);
+    r->gw->structs->failed = r->self;
+    (void)err_set(&r->gw->structs->error, BG_EINVAL, 0, "%s", why);
 }
 
 /* Caches the node's answer about its encoders. If the node cannot answer, its previous answer is used, so that a result
@@ -177,9 +196,24 @@ static bool ask_overrides(struct request *r)
 
 /* ---- the JSON of structs ---- */
 
+struct term_structs *structs_of(const struct gateway *gw)
+{
+    return &gw->structs->terms;
+}
+
+struct slice structs_json(const struct gateway *gw)
+{
+    return gw->structs->json;
+}
+
+void structs_done(struct gateway *gw)
+{
+    gw->structs->terms.known = false;
+}
+
 void structs_ready(struct request *r)
 {
-    struct term_structs *structs = &r->gw->structs;
+    struct term_structs *structs = &r->gw->structs->terms;
     structs->overridden = overridden;
     structs->ctx = r;
     structs->plain_decimals = r->fc && r->fc->exposure != NOT_EXPOSED;
@@ -196,11 +230,11 @@ static void forget_ahead(struct encoded_ahead *ahead)
     *ahead = (struct encoded_ahead){0};
 }
 
-/* Adds the structs in the value to gateway.structs.found. Returns false, and adds nothing, if the value cannot be
+/* Adds the structs in the value to structs_of(). Returns false, and adds nothing, if the value cannot be
  * written yet. */
 static bool find_more(struct request *r, struct slice value, struct buf *scratch)
 {
-    struct term_structs *structs = &r->gw->structs;
+    struct term_structs *structs = &r->gw->structs->terms;
     const struct term_to_json_options options = {.structs = structs};
     size_t len = structs->found.len;
     uint32_t count = structs->count;
@@ -217,7 +251,7 @@ static bool find_more(struct request *r, struct slice value, struct buf *scratch
 
 void structs_look_ahead(struct request *r, piece_value_fn *value_of)
 {
-    const struct term_structs *structs = &r->gw->structs;
+    const struct term_structs *structs = &r->gw->structs->terms;
     struct backlog_walk walk = {0};
     struct buf scratch;
     struct slice msg;
@@ -260,7 +294,7 @@ static void keep_ahead(struct request *r, struct slice json)
         memcpy(&count, ahead->counts.data + at, sizeof(count));
         own -= count;
     }
-    if (asker_fits(r->asker, &r->gw->kept, json.len))
+    if (share_has_memory(r, json.len))
         buf_add_slice(&ahead->json, json);
     if (ahead->json.len == json.len) {
         json_iter_init(&ahead->next, buf_slice(&ahead->json));
@@ -279,10 +313,10 @@ static void batch_answered(struct request *r)
 {
     struct gateway *gw = r->gw;
     backlog_ahead(r)->asked = false;
-    if (gw->structs.known) {
-        keep_ahead(r, gw->structs_json);
+    if (gw->structs->terms.known) {
+        keep_ahead(r, gw->structs->json);
     } else if (structs_have_failed(r)) {
-        gw->structs_failed = HANDLE_NONE;
+        gw->structs->failed = HANDLE_NONE;
         r->structs.step = NODE_JSON_FIRST;
         backlog_ahead(r)->one_by_one = true;
     }
@@ -296,8 +330,8 @@ void structs_next_piece(struct request *r)
         return;
     memcpy(&count, ahead->counts.data + ahead->passed, sizeof(count));
     ahead->passed += sizeof(count);
-    r->gw->structs.known = count > 0;
-    r->gw->structs.text = ahead->next;
+    r->gw->structs->terms.known = count > 0;
+    r->gw->structs->terms.text = ahead->next;
     skip_texts(&ahead->next, count);
 }
 
@@ -324,14 +358,14 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
     struct slice json;
     if (!r)
         return;
-    int rc = node_json_read(outcome, value, &r->structs.step, &json, &gw->structs_error);
+    int rc = node_json_read(outcome, value, &r->structs.step, &json, &gw->structs->error);
     if (rc == BG_EINVAL)
-        gw->structs_failed = r->self;
+        gw->structs->failed = r->self;
     if (rc == BG_OK) {
         r->structs.step = NODE_JSON_FIRST;
-        gw->structs_json = json;
-        gw->structs.known = read_texts(json, r->structs.asked, &gw->structs.text);
-        if (!gw->structs.known)
+        gw->structs->json = json;
+        gw->structs->terms.known = read_texts(json, r->structs.asked, &gw->structs->terms.text);
+        if (!gw->structs->terms.known)
             fail(r, "the node's JSON library did not return one value for each struct");
     }
     if (r->backlog && backlog_ahead(r)->asked)
@@ -343,8 +377,8 @@ static bool ask_json(struct request *r)
 {
     struct gateway *gw = r->gw;
     const struct node_json_call call = {.kind = NODE_JSON_RESULT,
-                                        .terms = buf_slice(&gw->structs.found),
-                                        .count = gw->structs.count,
+                                        .terms = buf_slice(&gw->structs->terms.found),
+                                        .count = gw->structs->terms.count,
                                         .timeout_us = encoding_timeout_us(r),
                                         .done = on_json,
                                         .owner = gw,
@@ -355,7 +389,7 @@ static bool ask_json(struct request *r)
 
 bool structs_have_failed(const struct request *r)
 {
-    return r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
+    return r->self != HANDLE_NONE && r->gw->structs->failed == r->self;
 }
 
 /* Points the request's route at any connected node that its function has now, if there is one. */
@@ -390,14 +424,14 @@ bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
     if (request_is(r, REQUEST_ANSWERING) && !r->tries.is_running)
         pass_lost_nodes(r);
     bool failed = structs_have_failed(r);
-    bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
+    bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs->terms.found);
     bool wants_overrides = r->structs.overrides_wanted;
     r->structs.overrides_wanted = false;
     r->go_on = go_on;
     if (can_ask && (wants_overrides ? ask_overrides(r) : ask_json(r)))
         return true;
-    const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";
-    r->gw->structs_failed = HANDLE_NONE;
+    const char *why = failed ? r->gw->structs->error.text : "its node cannot be asked to encode its structs";
+    r->gw->structs->failed = HANDLE_NONE;
     r->structs.step = NODE_JSON_FIRST;
     (void)err_set(e, BG_EINVAL, 0, "%s", why);
     return false;
@@ -499,4 +533,16 @@ bool encoding_read_time(struct slice msg, uint64_t *us)
         return false;
     *us = spent > 0 && spent <= UINT32_MAX ? (uint64_t)spent : 0;
     return true;
+}
+
+bool structs_init(struct gateway *gw)
+{
+    gw->structs = calloc(1, sizeof(*gw->structs));
+    return gw->structs != NULL;
+}
+
+void structs_fini(struct gateway *gw)
+{
+    buf_fini(&gw->structs->terms.found);
+    free(gw->structs);
 }

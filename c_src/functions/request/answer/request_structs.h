@@ -7,7 +7,14 @@
 
 #include "../record/request_record.h"
 
-/* Prepares gateway.structs for this request. Must be called before a result of the request is written as JSON. */
+/* Returns what term_to_json() needs to collect the structs of the result that is being written, or to put in their
+ * JSON. */
+struct term_structs *structs_of(const struct gateway *gw);
+/* Returns the node's JSON array of those structs. It is valid while structs_of() says that they are known. */
+struct slice structs_json(const struct gateway *gw);
+/* Call this when a result has been written or put off, so that the JSON of its structs is not used for another. */
+void structs_done(struct gateway *gw);
+/* Prepares structs_of() for this request. Must be called before a result of the request is written as JSON. */
 void structs_ready(struct request *r);
 /* Call this when writing a result has returned BG_EMORE. Asks the node to encode the structs, and calls go_on when it
  * has answered. Returns false, with the reason in *e, if the structs cannot be encoded. */
@@ -54,5 +61,9 @@ bool encoding_suits_stream(const struct request *r);
 void encoding_put_stream_pair(const struct request *r, struct buf *out);
 /* If the stream message reports how long the node has spent on encoding, sets *us and returns true. */
 bool encoding_read_time(struct slice msg, uint64_t *us) MUST_CHECK;
+
+/* These create and free gateway.structs. */
+bool structs_init(struct gateway *gw) MUST_CHECK;
+void structs_fini(struct gateway *gw);
 
 #endif

@@ -144,7 +144,7 @@ static bool read_exception(struct slice reason, struct slice *exception)
 
 static bool keep_reason(struct request *r, struct slice reason)
 {
-    if (r->raised.reason.len == 0 && asker_fits(r->asker, &r->gw->kept, reason.len)) {
+    if (r->raised.reason.len == 0 && share_has_memory(r, reason.len)) {
         r->raised.reason = request_keep(r, reason);
         share_weigh(r);
     }

@@ -505,7 +505,7 @@ static bool has_room_on(const struct function_load *f, struct place_need need)
 
 bool admit_would_wait(struct request *r)
 {
-    if (r->gw->bounds_count == 0 || !admit_is_bounded(r) || r->admission.held > 0)
+    if (!functions_have_bounds(r->gw) || !admit_is_bounded(r) || r->admission.held > 0)
         return false;
     const struct function_load *f = r->admission.function;
     struct room_walk walk = f->counts_nodes ? room_begin(r) : (struct room_walk){.next = r->route.count};

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_REQUEST_ADMIT_H
 #define BEAMGATE_REQUEST_ADMIT_H
 
-#include "../record/request_record.h"
+#include "../load/request_function.h"
 #include "functions/rules/overload.h"
 
 /* The failure of a call that may already have run, and finds no free slot for its retry. */
@@ -73,7 +73,7 @@ void admit_note_end(struct request *r, enum overload_end end);
 /* Returns whether the early_ functions below need to be called at all. */
 static inline bool early_applies(const struct gateway *gw)
 {
-    return gw->bounds_count > 0;
+    return functions_have_bounds(gw);
 }
 
 /* Call this only if the request's function has a before hook. */

@@ -70,6 +70,12 @@ struct module_specs {
     char key[];
 };
 
+/* The cache. */
+struct specs {
+    struct map modules; /* struct module_specs, by node and module */
+    size_t bytes;       /* the size of their JSON */
+};
+
 static struct slice key_of(const struct module_specs *m)
 {
     return slice_make(m->key, m->node.len + 1 + m->module.len);
@@ -84,7 +90,7 @@ static struct module_specs *find_or_add(struct gateway *gw, struct slice node, s
     memcpy(key, node.ptr, node.len);
     key[node.len] = '\0';
     memcpy(key + node.len + 1, module.ptr, module.len);
-    struct module_specs *m = map_get(&gw->specs, slice_make(key, len));
+    struct module_specs *m = map_get(&gw->specs->modules, slice_make(key, len));
     if (m || !(m = calloc(1, sizeof(*m) + len)))
         return m;
     memcpy(m->key, key, len);
@@ -92,7 +98,7 @@ static struct module_specs *find_or_add(struct gateway *gw, struct slice node, s
     list_init(&m->waiters);
     m->node = slice_make(m->key, node.len);
     m->module = slice_make(m->key + node.len + 1, module.len);
-    if (map_put(&gw->specs, key_of(m), m) == BG_OK)
+    if (map_put(&gw->specs->modules, key_of(m), m) == BG_OK)
         return m;
     free(m);
     return NULL;
@@ -104,8 +110,8 @@ static void drop(struct module_specs *m)
     if (m->call != HANDLE_NONE)
         gw->o.call.cancel(gw->o.call.ctx, m->call);
     timer_disarm(gw->o.timers, &m->awaited);
-    map_del(&gw->specs, key_of(m));
-    gw->specs_bytes -= m->json.len;
+    map_del(&gw->specs->modules, key_of(m));
+    gw->specs->bytes -= m->json.len;
     buf_fini(&m->json);
     free(m);
 }
@@ -123,7 +129,7 @@ void specs_forget(struct gateway *gw, struct slice node)
     struct module_specs *m;
     struct list waiters;
     list_init(&waiters);
-    for (size_t pos = 0; (m = map_next(&gw->specs, &pos, NULL));) {
+    for (size_t pos = 0; (m = map_next(&gw->specs->modules, &pos, NULL));) {
         if (node.len && !slice_eq(m->node, node))
             continue;
         /* Without a name the gateway is shutting down, and the waiting requests have already been freed. */
@@ -222,12 +228,12 @@ static enum lack lack_of(struct slice json)
 static void take_answer(struct module_specs *m, struct slice json)
 {
     struct gateway *gw = m->gw;
-    if (json.len > ANSWER_BYTES_MAX || gw->specs_bytes - m->json.len + json.len > CACHE_BYTES_MAX)
+    if (json.len > ANSWER_BYTES_MAX || gw->specs->bytes - m->json.len + json.len > CACHE_BYTES_MAX)
         json = without_specs(m, "its types are too large");
-    gw->specs_bytes -= m->json.len;
+    gw->specs->bytes -= m->json.len;
     buf_fini(&m->json);
     buf_add_slice(&m->json, json);
-    gw->specs_bytes += m->json.len;
+    gw->specs->bytes += m->json.len;
     m->digest = buf_ok(&m->json) ? hash_bytes(json.ptr, json.len) | 1 : 0;
     m->errors = m->json.len ? json_member(buf_slice(&m->json), SLICE_LIT("$errors")) : SLICE_NONE;
     m->payloads = m->json.len ? json_member(buf_slice(&m->json), SLICE_LIT("$payloads")) : SLICE_NONE;
@@ -303,7 +309,7 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
 void gateway_renew_specs(struct gateway *gw, uint64_t age_us)
 {
     struct module_specs *m;
-    for (size_t pos = 0; age_us < RENEW_US && (m = map_next(&gw->specs, &pos, NULL)) != NULL;)
+    for (size_t pos = 0; age_us < RENEW_US && (m = map_next(&gw->specs->modules, &pos, NULL)) != NULL;)
         if (m->digest && gw->o.timers->now_us - m->as_of_us > age_us && gw->o.call.node_up(gw->o.call.ctx, m->node))
             (void)ask(m);
 }
@@ -311,7 +317,7 @@ void gateway_renew_specs(struct gateway *gw, uint64_t age_us)
 bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchecked_module *out)
 {
     const struct module_specs *m;
-    while (specs_are_wanted(gw) && (m = map_next(&gw->specs, pos, NULL)) != NULL) {
+    while (specs_are_wanted(gw) && (m = map_next(&gw->specs->modules, pos, NULL)) != NULL) {
         bool is_recent = gw->o.timers->now_us - m->as_of_us < REPLACED_SHOWN_US;
         *out = (struct unchecked_module){m->node, m->module, m->lack == LACK_STRIPPED};
         if (m->checks_arguments && (m->lack == LACK_STRIPPED || (m->lack == LACK_REPLACED && is_recent)))
@@ -485,4 +491,17 @@ bool spec_declares_error(struct request *r, struct slice atom, struct spec_paylo
                     log_text(slice_str(why_unread(m))));
     }
     return false;
+}
+
+bool specs_init(struct gateway *gw)
+{
+    gw->specs = calloc(1, sizeof(*gw->specs));
+    return gw->specs != NULL;
+}
+
+void specs_fini(struct gateway *gw)
+{
+    specs_forget(gw, SLICE_NONE);
+    map_fini(&gw->specs->modules);
+    free(gw->specs);
 }

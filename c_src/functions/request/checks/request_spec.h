@@ -50,4 +50,8 @@ bool spec_declares_error(struct request *r, struct slice atom, struct spec_paylo
  * nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
 
+/* These create and free gateway.specs. */
+bool specs_init(struct gateway *gw) MUST_CHECK;
+void specs_fini(struct gateway *gw);
+
 #endif

@@ -280,7 +280,7 @@ void balance_note_asked(struct request *r)
  * balance_note_asked(). */
 void balance_note_answered(struct request *r, enum question_end end)
 {
-    struct function_load *f = r->balancing.is_asking ? slots_get(&r->gw->function_slots, r->fc->load) : NULL;
+    struct function_load *f = r->balancing.is_asking ? function_known(r->gw, r->fc) : NULL;
     struct node_load *n = f ? node_find(&f->balance, asked_node(r)) : NULL;
     r->balancing.is_asking = false;
     if (n && n->asked > 0)

@@ -24,16 +24,19 @@ struct bound {
     struct buf name; /* the filter's pattern and exceptions as one text, which names the limit for operators */
 };
 
-void functions_init(struct gateway *gw)
-{
-    slots_init(&gw->function_slots, FUNCTIONS_MAX);
-    gw->functions_kept = FUNCTIONS_KEPT;
-}
+/* The records of all functions, and the operator's limits. */
+struct function_loads {
+    struct map by_key;
+    struct slots slots;    /* the same records, by handle */
+    uint32_t sweep_at;     /* idle records are freed when their number reaches this */
+    struct bound **bounds; /* in the order in which they were first configured */
+    uint32_t bounds_count;
+};
 
 static void function_free(struct gateway *gw, struct function_load *f)
 {
-    map_del(&gw->functions, f->key);
-    slots_remove(&gw->function_slots, f->self);
+    map_del(&gw->functions->by_key, f->key);
+    slots_remove(&gw->functions->slots, f->self);
     places_fini(&f->own);
     balance_fini(&f->balance);
     node_list_unref(f->listed_nodes);
@@ -47,29 +50,15 @@ static void bound_free(struct bound *b)
     free(b);
 }
 
-void functions_fini(struct gateway *gw)
-{
-    struct function_load *f;
-    for (uint32_t pos = 0; (f = slots_next(&gw->function_slots, &pos, NULL)) != NULL;)
-        function_free(gw, f);
-    map_fini(&gw->functions);
-    slots_fini(&gw->function_slots);
-    for (uint32_t i = 0; i < gw->bounds_count; i++) {
-        places_fini(&gw->bounds[i]->places);
-        bound_free(gw->bounds[i]);
-    }
-    free((void *)gw->bounds);
-}
-
 /* ---- functions ---- */
 
 static void drop_idle_functions(struct gateway *gw)
 {
     struct function_load *f;
-    for (uint32_t pos = 0; (f = slots_next(&gw->function_slots, &pos, NULL)) != NULL;)
+    for (uint32_t pos = 0; (f = slots_next(&gw->functions->slots, &pos, NULL)) != NULL;)
         if (f->requests == 0 && f->overload.phase == OVERLOAD_SOUND)
             function_free(gw, f);
-    gw->functions_kept = gw->function_slots.count + FUNCTIONS_KEPT;
+    gw->functions->sweep_at = gw->functions->slots.count + FUNCTIONS_KEPT;
 }
 
 static bool add_places(struct function_load *f, struct places *p)
@@ -84,7 +73,7 @@ static bool add_places(struct function_load *f, struct places *p)
     return true;
 }
 
-/* Writes the function's key for gateway.functions. Service and function names may contain a slash, so the key begins
+/* Writes the function's key. Service and function names may contain a slash, so the key begins
  * with the length of the service's name to stay unambiguous. */
 static void put_key(const struct fun_config *fc, struct buf *out)
 {
@@ -100,7 +89,7 @@ static void put_key(const struct fun_config *fc, struct buf *out)
 
 static struct function_load *function_new(struct gateway *gw, struct slice key)
 {
-    if (gw->function_slots.count >= gw->functions_kept)
+    if (gw->functions->slots.count >= gw->functions->sweep_at)
         drop_idle_functions(gw);
     struct function_load *f = calloc(1, sizeof(*f) + key.len);
     if (!f)
@@ -112,11 +101,11 @@ static struct function_load *function_new(struct gateway *gw, struct slice key)
     overload_init(&f->overload, gw->o.timers->now_us);
     f->rush.period.start_us = gw->o.timers->now_us;
     balance_init(&f->balance);
-    f->self = slots_add(&gw->function_slots, f);
-    if (f->self != HANDLE_NONE && add_places(f, &f->own) && map_put(&gw->functions, f->key, f) == BG_OK)
+    f->self = slots_add(&gw->functions->slots, f);
+    if (f->self != HANDLE_NONE && add_places(f, &f->own) && map_put(&gw->functions->by_key, f->key, f) == BG_OK)
         return f;
     if (f->self != HANDLE_NONE)
-        slots_remove(&gw->function_slots, f->self);
+        slots_remove(&gw->functions->slots, f->self);
     free((void *)f->places);
     free(f);
     return NULL;
@@ -124,19 +113,20 @@ static struct function_load *function_new(struct gateway *gw, struct slice key)
 
 static bool add_new_bounds(const struct gateway *gw, struct function_load *f, const struct fun_config *fc)
 {
-    for (; f->bounds_seen < gw->bounds_count; f->bounds_seen++) {
-        struct bound *b = gw->bounds[f->bounds_seen];
+    for (; f->bounds_seen < gw->functions->bounds_count; f->bounds_seen++) {
+        struct bound *b = gw->functions->bounds[f->bounds_seen];
         if (function_filter_fits(&b->functions, fc->service, twin_listed_name(fc)) && !add_places(f, &b->places))
             return false;
     }
     return true;
 }
 
-struct function_load *function_find_slowly(struct gateway *gw, struct fun_config *fc)
+/* Finds or creates the record of a FunConfig that has none yet, or whose record lacks newer limits. */
+static struct function_load *function_find_slowly(struct gateway *gw, struct fun_config *fc)
 {
     struct buf key = {0};
     put_key(fc, &key);
-    struct function_load *f = buf_ok(&key) ? map_get(&gw->functions, buf_slice(&key)) : NULL;
+    struct function_load *f = buf_ok(&key) ? map_get(&gw->functions->by_key, buf_slice(&key)) : NULL;
     if (!f && buf_ok(&key))
         f = function_new(gw, buf_slice(&key));
     buf_fini(&key);
@@ -144,6 +134,22 @@ struct function_load *function_find_slowly(struct gateway *gw, struct fun_config
         return NULL;
     fc->load = f->self;
     return f;
+}
+
+struct function_load *function_known(const struct gateway *gw, const struct fun_config *fc)
+{
+    return slots_get(&gw->functions->slots, fc->load);
+}
+
+struct function_load *function_of(struct gateway *gw, struct fun_config *fc)
+{
+    struct function_load *f = function_known(gw, fc);
+    return f && f->bounds_seen == gw->functions->bounds_count ? f : function_find_slowly(gw, fc);
+}
+
+bool functions_have_bounds(const struct gateway *gw)
+{
+    return gw->functions->bounds_count > 0;
 }
 
 void function_change_limit(struct function_load *f)
@@ -192,19 +198,21 @@ static struct bound *bound_new(const struct function_filter *filter)
 
 static struct bound *find_bound(const struct gateway *gw, struct slice name, bool is_per_node)
 {
-    for (uint32_t i = 0; i < gw->bounds_count; i++)
-        if (slice_eq(buf_slice(&gw->bounds[i]->name), name) && gw->bounds[i]->places.is_per_node == is_per_node)
-            return gw->bounds[i];
+    for (uint32_t i = 0; i < gw->functions->bounds_count; i++)
+        if (slice_eq(buf_slice(&gw->functions->bounds[i]->name), name) &&
+            gw->functions->bounds[i]->places.is_per_node == is_per_node)
+            return gw->functions->bounds[i];
     return NULL;
 }
 
 static bool add_bound(struct gateway *gw, struct bound *b, bool is_per_node)
 {
-    struct bound **all = (struct bound **)realloc((void *)gw->bounds, (gw->bounds_count + 1U) * sizeof(struct bound *));
+    struct bound **all = (struct bound **)realloc((void *)gw->functions->bounds,
+                                                  (gw->functions->bounds_count + 1U) * sizeof(struct bound *));
     if (!all)
         return false;
-    gw->bounds = all;
-    gw->bounds[gw->bounds_count++] = b;
+    gw->functions->bounds = all;
+    gw->functions->bounds[gw->functions->bounds_count++] = b;
     places_init(&b->places, gw);
     places_bind(&b->places, &b->functions, buf_slice(&b->name), is_per_node);
     return true;
@@ -226,9 +234,9 @@ static struct bound *bound_for(struct gateway *gw, const struct bound_settings *
 bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds, uint32_t count)
 {
     bool has_all = true;
-    for (uint32_t i = 0; i < gw->bounds_count; i++) {
-        gw->bounds[i]->is_configured = false;
-        places_set_max(&gw->bounds[i]->places, PLACES_UNLIMITED);
+    for (uint32_t i = 0; i < gw->functions->bounds_count; i++) {
+        gw->functions->bounds[i]->is_configured = false;
+        places_set_max(&gw->functions->bounds[i]->places, PLACES_UNLIMITED);
     }
     for (const struct bound_settings *set = bounds; set < bounds + count; set++) {
         struct bound *b = bound_for(gw, set);
@@ -256,8 +264,8 @@ static struct running_view view_of(const struct places *p, struct slice name)
 
 static bool next_bound(const struct gateway *gw, struct load_walk *walk, struct running_view *v)
 {
-    while (walk->at < gw->bounds_count) {
-        const struct bound *b = gw->bounds[walk->at++];
+    while (walk->at < gw->functions->bounds_count) {
+        const struct bound *b = gw->functions->bounds[walk->at++];
         if (b->is_configured) {
             *v = view_of(&b->places, buf_slice(&b->name));
             v->is_bound = true;
@@ -270,7 +278,7 @@ static bool next_bound(const struct gateway *gw, struct load_walk *walk, struct 
 static struct function_load *next_function(const struct gateway *gw, size_t *at)
 {
     uint32_t pos = (uint32_t)*at;
-    struct function_load *f = slots_next(&gw->function_slots, &pos, NULL);
+    struct function_load *f = slots_next(&gw->functions->slots, &pos, NULL);
     *at = pos;
     return f;
 }
@@ -316,8 +324,9 @@ bool gateway_has_bound(const struct gateway *gw, struct slice service, struct sl
 {
     size_t at = 0;
     *proposal = 0;
-    for (uint32_t i = 0; i < gw->bounds_count; i++)
-        if (gw->bounds[i]->is_configured && function_filter_fits(&gw->bounds[i]->functions, service, request_type))
+    for (uint32_t i = 0; i < gw->functions->bounds_count; i++)
+        if (gw->functions->bounds[i]->is_configured &&
+            function_filter_fits(&gw->functions->bounds[i]->functions, service, request_type))
             return true;
     for (const struct function_load *f; (f = next_function(gw, &at)) != NULL;)
         if (f->rush.proposal > 0 && is_named(f, service, request_type))
@@ -335,4 +344,31 @@ bool gateway_next_avoided(struct gateway *gw, struct load_walk *walk, struct avo
             return true;
     }
     return false;
+}
+
+bool functions_init(struct gateway *gw)
+{
+    struct function_loads *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    slots_init(&all->slots, FUNCTIONS_MAX);
+    all->sweep_at = FUNCTIONS_KEPT;
+    gw->functions = all;
+    return true;
+}
+
+void functions_fini(struct gateway *gw)
+{
+    struct function_loads *all = gw->functions;
+    struct function_load *f;
+    for (uint32_t pos = 0; (f = slots_next(&all->slots, &pos, NULL)) != NULL;)
+        function_free(gw, f);
+    map_fini(&all->by_key);
+    slots_fini(&all->slots);
+    for (uint32_t i = 0; i < all->bounds_count; i++) {
+        places_fini(&all->bounds[i]->places);
+        bound_free(all->bounds[i]);
+    }
+    free((void *)all->bounds);
+    free(gw->functions);
 }

@@ -13,14 +13,14 @@
 struct function_load {
     handle_t self;
     struct slice name; /* SERVICE/FUNCTION, and its version if it has one */
-    struct slice key;  /* its key in gateway.functions */
+    struct slice key;  /* what the record is found by */
     uint32_t requests; /* how many requests point to this record */
 
     /* The limits that apply to the function: first `own`, its automatic limit, and then each configured limit that
      * matches it. The list only grows, so a request can record which slots it holds as a simple count. */
     struct places **places;
     uint16_t places_count;
-    uint32_t bounds_seen; /* how many of gateway.bounds have been checked for a match with this function */
+    uint32_t bounds_seen; /* how many of the operator's limits have been checked for a match with this function */
     bool counts_nodes;    /* whether one of its limits is a max_running_per_node */
     struct places own;
     /* A copy of the FunConfig's list of nodes, which caches their ids; NULL: none yet. */
@@ -32,20 +32,13 @@ struct function_load {
     struct balance balance;
 };
 
-void functions_init(struct gateway *gw);
-/* Frees all function records and limits. All requests must have been freed before. */
-void functions_fini(struct gateway *gw);
-
-/* The slow path of function_of(), for a FunConfig that has no record yet, or whose record lacks newer limits. */
-struct function_load *function_find_slowly(struct gateway *gw, struct fun_config *fc);
-
 /* Returns the record of the FunConfig's function, with all matching limits attached, or NULL without memory. Unless a
  * request points to the record, the next call of function_of() may free it. */
-static inline struct function_load *function_of(struct gateway *gw, struct fun_config *fc)
-{
-    struct function_load *f = slots_get(&gw->function_slots, fc->load);
-    return f && f->bounds_seen == gw->bounds_count ? f : function_find_slowly(gw, fc);
-}
+struct function_load *function_of(struct gateway *gw, struct fun_config *fc);
+/* Like function_of(), but returns NULL if the FunConfig has no record now, and changes nothing. */
+struct function_load *function_known(const struct gateway *gw, const struct fun_config *fc);
+/* Returns whether the operator has ever configured a limit on running calls. */
+bool functions_have_bounds(const struct gateway *gw);
 
 _Static_assert(OVERLOAD_NO_LIMIT == PLACES_UNLIMITED, "the one becomes the other");
 
@@ -59,5 +52,9 @@ static inline void function_follow_limit(struct function_load *f)
     if (f->own.max != f->overload.limit)
         function_change_limit(f);
 }
+
+/* These create and free gateway.functions. */
+bool functions_init(struct gateway *gw) MUST_CHECK;
+void functions_fini(struct gateway *gw);
 
 #endif

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_REQUEST_PLACES_H
 #define BEAMGATE_REQUEST_PLACES_H
 
-#include "../record/request_record.h"
+#include "../quotas/request_queue.h"
 #include "cluster/discovery/node_pattern.h"
 
 #define PLACES_UNLIMITED UINT32_MAX

@@ -26,7 +26,7 @@
 enum { STOP_US = 2000000 /* how long a shutdown lets calls without a node go on waiting */ };
 
 struct service_queue {
-    struct list all; /* entry in node_queues.services */
+    struct list all; /* entry in node_waits.services */
     struct slice service;
     struct list looked; /* requests that have looked for their node since the nodes last changed, linked by wait.link */
     struct list due;    /* requests that have yet to look again */
@@ -39,7 +39,7 @@ struct service_queue {
 
 static struct service_queue *find(const struct request *r)
 {
-    list_each (q, struct service_queue, all, &r->gw->node_queues.services)
+    list_each (q, struct service_queue, all, &r->gw->node_waits->services)
         if (slice_eq(q->service, r->fc->service))
             return q;
     return NULL;
@@ -54,7 +54,7 @@ static struct service_queue *add(const struct request *r)
     q->service = slice_keep(&text, r->fc->service);
     list_init(&q->looked);
     list_init(&q->due);
-    list_append(&r->gw->node_queues.services, &q->all);
+    list_append(&r->gw->node_waits->services, &q->all);
     return q;
 }
 
@@ -108,9 +108,9 @@ static bool has_ended_wait(const struct gateway *gw, const struct service_queue 
 {
     const struct offer_service *s = gw->o.offers ? map_get(&gw->o.offers->services, q->service) : NULL;
     for (uint32_t i = 0; q->awaited && i < q->awaited->count; i++)
-        if (!unknown_nodes_has(&gw->unknown, s, q->awaited->name[i]))
+        if (!unknown_nodes_has(&gw->routing->unknown, s, q->awaited->name[i]))
             return true;
-    return q->awaits_records && !sticky_records_are_locked(gw->sticky);
+    return q->awaits_records && !sticky_records_are_locked(gw->routing->sticky);
 }
 
 /* ---- waiting ---- */
@@ -140,7 +140,7 @@ bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown,
     client_queue_leave(r); /* The client's calls for other nodes need not wait for this one. */
     insert(q, r);
     add_awaited(q, unknown);
-    q->awaits_records = q->awaits_records || sticky_records_are_locked(r->gw->sticky);
+    q->awaits_records = q->awaits_records || sticky_records_are_locked(r->gw->routing->sticky);
     return true;
 }
 
@@ -167,13 +167,13 @@ static bool serve_keyed(struct gateway *gw)
 {
     uint32_t left = NODE_QUEUE_TURN_CALLS;
     bool has_more = false;
-    list_each (q, struct service_queue, all, &gw->node_queues.services) {
+    list_each (q, struct service_queue, all, &gw->node_waits->services) {
         left += q->newcomers;
         q->newcomers = 0;
         for (; left > 0 && !list_empty(&q->due); left--)
             wake(waiter_of_link(q->due.next));
     }
-    list_each (q, const struct service_queue, all, &gw->node_queues.services)
+    list_each (q, const struct service_queue, all, &gw->node_waits->services)
         has_more = has_more || !list_empty(&q->due);
     return has_more;
 }
@@ -181,7 +181,7 @@ static bool serve_keyed(struct gateway *gw)
 static void forget_empty(struct gateway *gw)
 {
     struct list *it, *next;
-    list_each_safe (it, next, &gw->node_queues.services) {
+    list_each_safe (it, next, &gw->node_waits->services) {
         struct service_queue *q = container_of(it, struct service_queue, all);
         if (list_empty(&q->looked) && list_empty(&q->due))
             queue_free(q);
@@ -190,7 +190,7 @@ static void forget_empty(struct gateway *gw)
 
 static void serve(struct gateway *gw)
 {
-    struct node_queues *all = &gw->node_queues;
+    struct node_waits *all = gw->node_waits;
     (void)timer_arm(gw->o.timers, &all->timer, all->next_look_us);
     if (gw->is_ending)
         return;
@@ -209,7 +209,7 @@ static void serve(struct gateway *gw)
  * still working through its due calls is not restarted. */
 static void look_again(struct gateway *gw, bool is_event)
 {
-    list_each (q, struct service_queue, all, &gw->node_queues.services)
+    list_each (q, struct service_queue, all, &gw->node_waits->services)
         if (is_event || list_empty(&q->due))
             make_all_due(q);
     client_queues_look_again(gw, is_event);
@@ -218,11 +218,11 @@ static void look_again(struct gateway *gw, bool is_event)
 /* The waiting calls also look again periodically, because a nodes function can change its answer without any event. */
 static void on_timer(struct timer *t)
 {
-    struct gateway *gw = container_of(t, struct gateway, node_queues.timer);
+    struct gateway *gw = container_of(t, struct node_waits, timer)->gw;
     if (gw->is_ending)
         return;
-    if (gw->o.timers->now_us >= gw->node_queues.next_look_us) {
-        gw->node_queues.next_look_us = gw->o.timers->now_us + REQUEST_LOOK_AGAIN_US;
+    if (gw->o.timers->now_us >= gw->node_waits->next_look_us) {
+        gw->node_waits->next_look_us = gw->o.timers->now_us + REQUEST_LOOK_AGAIN_US;
         look_again(gw, false);
     }
     serve(gw);
@@ -233,7 +233,7 @@ void node_queues_note_event(struct gateway *gw)
     if (!node_timer_runs(gw))
         return;
     look_again(gw, true);
-    if (gw->node_queues.is_being_served)
+    if (gw->node_waits->is_being_served)
         node_timer_hasten(gw);
     else
         serve(gw);
@@ -241,7 +241,7 @@ void node_queues_note_event(struct gateway *gw)
 
 void gateway_begin_stop(struct gateway *gw, uint64_t boot_us)
 {
-    struct node_queues *all = &gw->node_queues;
+    struct node_waits *all = gw->node_waits;
     all->stop_us = gw->o.timers->now_us + STOP_US;
     all->boot_stop_us = gw->o.timers->now_us + boot_us;
     all->lost_at_stop = gw->o.metrics->value[METRIC_REQUESTS_ACKNOWLEDGED_LOST];
@@ -251,29 +251,14 @@ void gateway_begin_stop(struct gateway *gw, uint64_t boot_us)
 
 void node_queues_report_stop(const struct gateway *gw)
 {
-    const struct node_queues *all = &gw->node_queues;
+    const struct node_waits *all = gw->node_waits;
     uint64_t lost = gw->o.metrics->value[METRIC_REQUESTS_ACKNOWLEDGED_LOST] - all->lost_at_stop;
     if (all->stop_us && lost > 0)
         log_warning("request", "acknowledged calls have found no node before the stop",
                     "lost=%llu service=%s hint=\"%s\"", (unsigned long long)lost,
-                    log_text(slice_str(gw->last_lost.service)),
+                    log_text(slice_str(gateway_last_lost_call(gw)->service)),
                     "they have not run; but with retry, an earlier try may have run; "
                     "stop the gateway only while the service has a node");
-}
-
-void node_queues_init(struct gateway *gw)
-{
-    gw->node_queues.timer.fn = on_timer;
-    list_init(&gw->node_queues.services);
-    list_init(&gw->node_queues.due_clients);
-}
-
-void node_queues_fini(struct gateway *gw)
-{
-    timer_disarm(gw->o.timers, &gw->node_queues.timer);
-    for (struct list *it; (it = list_pop(&gw->node_queues.services)) != NULL;)
-        queue_free(container_of(it, struct service_queue, all));
-    client_queues_fini(gw);
 }
 
 /* ---- waiting for the node of a key ---- */
@@ -292,7 +277,7 @@ uint64_t nodes_deadline_us(const struct request *r)
 static struct node_list *awaited_nodes(const struct request *r)
 {
     const struct offer_service *s = keyed_service(r);
-    struct node_list *of_service = s ? unknown_nodes_of(&r->gw->unknown, s) : NULL;
+    struct node_list *of_service = s ? unknown_nodes_of(&r->gw->routing->unknown, s) : NULL;
     struct node_join join = {0};
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
@@ -310,8 +295,8 @@ static struct failure refusal_for(const struct request *r, const struct node_lis
 {
     enum key_wait_reason reason = KEY_WAIT_NONE;
     if (awaited && awaited->count > 0)
-        reason = unknown_nodes_reason(&r->gw->unknown, keyed_service(r), awaited->name[0]);
-    bool is_locked = reason == KEY_WAIT_NONE && sticky_records_are_locked(r->gw->sticky);
+        reason = unknown_nodes_reason(&r->gw->routing->unknown, keyed_service(r), awaited->name[0]);
+    bool is_locked = reason == KEY_WAIT_NONE && sticky_records_are_locked(r->gw->routing->sticky);
     return (struct failure){.kind = FAILURE_NODE_LOST,
                             .ending = ENDING_REFUSED,
                             .what = "the node that may have the call's state has not been heard from",
@@ -371,7 +356,7 @@ bool link_wait(struct request *r, enum awaited what)
     uint64_t now = gw->o.timers->now_us;
     if (r->link_until_us == 0)
         r->link_until_us = end_of_wait_us(r);
-    return now < r->link_until_us && wait_until(r, what, &gw->for_link, r->link_until_us, on_waited);
+    return now < r->link_until_us && wait_until(r, what, &gw->node_waits->for_news, r->link_until_us, on_waited);
 }
 
 bool link_wait_is_better_than(const struct request *r, struct slice node)
@@ -383,7 +368,7 @@ bool link_wait_is_better_than(const struct request *r, struct slice node)
 
 bool gateway_may_fall_back_on(const struct gateway *gw, struct slice node)
 {
-    list_each (r, struct request, wait.link, &gw->for_link)
+    list_each (r, struct request, wait.link, &gw->node_waits->for_news)
         for (uint32_t i = 0; r->wait.what == AWAITS_LINK && i < r->route.count; i++)
             if (slice_eq(route_node(&r->route, r->fc, i), node))
                 return true;
@@ -395,7 +380,7 @@ void gateway_links_changed(struct gateway *gw)
 {
     struct list go, *it;
     list_init(&go);
-    list_append_all(&go, &gw->for_link);
+    list_append_all(&go, &gw->node_waits->for_news);
     while ((it = list_pop(&go)))
         go_on(waiter_of_link(it));
     node_queues_note_event(gw);
@@ -410,9 +395,25 @@ bool gateway_awaits_link(const struct request_list *waiting)
            what == AWAITS_OFFER || what == AWAITS_SPEC;
 }
 
-void on_link_late(struct timer *t)
+static void on_new_offers(struct timer *t)
 {
-    gateway_links_changed(container_of(t, struct gateway, link_timer));
+    gateway_links_changed(container_of(t, struct node_waits, news_timer)->gw);
+}
+
+void node_wait_note_offers(struct gateway *gw)
+{
+    if (!list_empty(&gw->node_waits->for_news) || node_timer_runs(gw))
+        (void)timer_arm_in(gw->o.timers, &gw->node_waits->news_timer, 0);
+}
+
+void node_wait_note_link_closed(struct gateway *gw)
+{
+    gw->node_waits->closed_us = gw->o.timers->now_us;
+}
+
+bool node_wait_is_stopping(const struct gateway *gw)
+{
+    return gw->node_waits->stop_us != 0;
 }
 
 /* ---- acknowledged calls ---- */
@@ -449,7 +450,7 @@ static bool has_room_to_wait(const struct request *r)
 
 static uint64_t deadline_us(const struct request *r, enum awaited what)
 {
-    const struct node_queues *all = &r->gw->node_queues;
+    const struct node_waits *all = r->gw->node_waits;
     uint64_t stop_us = what == AWAITS_BOOT ? all->boot_stop_us : all->stop_us;
     return stop_us && stop_us < r->tries.nodeless_until_us ? stop_us : r->tries.nodeless_until_us;
 }
@@ -528,7 +529,7 @@ static bool boots(const struct request *r, struct slice node)
  * calls need not catch up one at a time, which would slow down a busy client. */
 static bool has_met_outage(const struct request *r, struct slice node)
 {
-    uint64_t now_us = r->gw->o.timers->now_us, closed_us = r->gw->node_queues.closed_us;
+    uint64_t now_us = r->gw->o.timers->now_us, closed_us = r->gw->node_waits->closed_us;
     int64_t age_us = clock_wall_us() - (int64_t)call_node_state(&r->gw->o.call, node).started_us;
     bool has_outlived_link = now_us < closed_us + RESET_US && age_us > (int64_t)(now_us - closed_us);
     bool has_restarted = age_us < NEW_NODE_US && !has_outlived_link;
@@ -625,7 +626,7 @@ static bool is_fire_and_forget(const struct request *r)
 }
 
 /* The candidates are sorted by rank, so if this node is booting, the call has no better one. */
-enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
+static enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
 {
     bool is_past_waiting = request_is_promised(r) ? r->tries.this_round.has_run : r->tries.may_have_run;
     enum call_outcome why = CALL_RETURN;
@@ -644,4 +645,35 @@ enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
     bool would_be_sent = node_timer_runs(r->gw) && call_node_rank(&r->gw->o.call, node) != NODE_RANK_AWAY &&
                          node_exports_may_call(r->gw->exports, node, r->fc->mfa.module, &why);
     return would_be_sent && node_queue_wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;
+}
+
+enum clearance nodeless_clear(struct request *r, struct slice node)
+{
+    bool may_wait = r->progress.is_acknowledged || node_timer_runs(r->gw);
+    return may_wait ? nodeless_clear_slowly(r, node) : CLEARANCE_GIVEN;
+}
+
+bool node_waits_init(struct gateway *gw)
+{
+    struct node_waits *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    all->gw = gw;
+    list_init(&all->for_news);
+    list_init(&all->services);
+    list_init(&all->due_clients);
+    all->news_timer.fn = on_new_offers;
+    all->timer.fn = on_timer;
+    gw->node_waits = all;
+    return true;
+}
+
+void node_waits_fini(struct gateway *gw)
+{
+    timer_disarm(gw->o.timers, &gw->node_waits->news_timer);
+    timer_disarm(gw->o.timers, &gw->node_waits->timer);
+    for (struct list *it; (it = list_pop(&gw->node_waits->services)) != NULL;)
+        queue_free(container_of(it, struct service_queue, all));
+    client_queues_fini(gw);
+    free(gw->node_waits);
 }

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_NODE_WAIT_H
 #define BEAMGATE_NODE_WAIT_H
 
-#include "node_wait_internal.h"
+#include "../record/request_record.h"
 
 enum clearance {
     CLEARANCE_GIVEN,
@@ -16,15 +16,8 @@ enum clearance {
 extern const struct failure nodeless_backlog_first;
 extern const struct failure nodeless_no_node;
 
-/* The slow path of nodeless_clear(). */
-enum clearance nodeless_clear_slowly(struct request *r, struct slice node);
-
 /* Decides whether the call may be sent to this node now. If not, the call either waits or is to be refused. */
-static inline enum clearance nodeless_clear(struct request *r, struct slice node)
-{
-    bool may_wait = r->progress.is_acknowledged || node_timer_runs(r->gw);
-    return may_wait ? nodeless_clear_slowly(r, node) : CLEARANCE_GIVEN;
-}
+enum clearance nodeless_clear(struct request *r, struct slice node);
 
 /* Call this when no node has taken a call. If the call is acknowledged and may wait for a node, makes it wait and
  * returns true; request.go_on resumes it. */
@@ -61,8 +54,6 @@ bool link_wait(struct request *r, enum awaited what);
 /* Returns whether the request should wait for another node that is almost ready, rather than use this node now
  * (E-2215). */
 bool link_wait_is_better_than(const struct request *r, struct slice node);
-/* The callback of gateway.link_timer. It wakes all requests that are in link_wait(). */
-void on_link_late(struct timer *t);
 
 /* Returns the one deadline for all of the request's waits for its nodes. It counts from the first wait, or from now if
  * there has been none. */
@@ -70,9 +61,6 @@ uint64_t nodes_deadline_us(const struct request *r);
 /* Makes the request wait for its unknown nodes, and returns true; request.go_on resumes it. If the request's deadline
  * has passed, fills in *refusal and returns false. */
 bool keyed_wait(struct request *r, struct failure *refusal) MUST_CHECK;
-void node_queues_init(struct gateway *gw);
-/* Frees the queues. Their requests must have been freed before. */
-void node_queues_fini(struct gateway *gw);
 /* Logs how many acknowledged calls were lost during the shutdown. Nothing else would show the total: the lines for
  * single calls are rate-limited, and the metrics end with the process. */
 void node_queues_report_stop(const struct gateway *gw);
@@ -91,5 +79,13 @@ bool node_queue_wait_for_earlier(struct request *r) MUST_CHECK;
 void client_queue_note_end(struct request *r);
 /* Call this when a call that is in a client's queue has been sent to a node. */
 void client_queue_note_sent(struct request *r);
+
+void node_wait_note_offers(struct gateway *gw);
+void node_wait_note_link_closed(struct gateway *gw);
+bool node_wait_is_stopping(const struct gateway *gw);
+
+/* These create and free gateway.node_waits. */
+bool node_waits_init(struct gateway *gw) MUST_CHECK;
+void node_waits_fini(struct gateway *gw);
 
 #endif

@@ -13,7 +13,7 @@
  */
 #include <stdlib.h>
 
-#include "../quotas/request_queue.h"
+#include "../quotas/request_share.h"
 #include "../record/request_state.h"
 #include "base/log.h"
 #include "node_wait.h"
@@ -34,7 +34,7 @@ struct client_queue {
     struct gateway *gw;
     struct list calls;   /* the queued requests, linked by ticket.link, in the order of arrival */
     struct list *cursor; /* the call that the current pass has reached; &calls between two passes */
-    struct list due;     /* entry in node_queues.due_clients */
+    struct list due;     /* entry in node_waits.due_clients */
     uint32_t backlog;    /* how many of the calls have ticket.found_no_node set */
     uint64_t until_us;   /* until when later calls wait for active ones; 0: no call has had to wait yet */
     uint64_t began_us;   /* when catching up began */
@@ -75,7 +75,7 @@ static bool read_key(const struct request *r, struct client_key *key)
 
 static struct client_queue *find(const struct request *r)
 {
-    const struct map *clients = &r->gw->node_queues.clients;
+    const struct map *clients = &r->gw->node_waits->clients;
     struct client_key key;
     if (r->ticket.queue || clients->count == 0)
         return r->ticket.queue;
@@ -92,7 +92,7 @@ static struct client_queue *add(const struct request *r)
     list_init(&q->due);
     q->cursor = &q->calls;
     if (read_key(r, &q->key) && node_timer_start(r->gw) &&
-        map_put(&r->gw->node_queues.clients, slice_make(&q->key, sizeof(q->key)), q) == BG_OK)
+        map_put(&r->gw->node_waits->clients, slice_make(&q->key, sizeof(q->key)), q) == BG_OK)
         return q;
     free(q);
     return NULL;
@@ -101,16 +101,16 @@ static struct client_queue *add(const struct request *r)
 static void make_due(struct client_queue *q)
 {
     if (!list_linked(&q->due))
-        list_append(&q->gw->node_queues.due_clients, &q->due);
+        list_append(&q->gw->node_waits->due_clients, &q->due);
     node_timer_hasten(q->gw);
 }
 
 void client_queues_fini(struct gateway *gw)
 {
     struct client_queue *q;
-    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;)
+    for (size_t pos = 0; (q = map_next(&gw->node_waits->clients, &pos, NULL)) != NULL;)
         free(q);
-    map_fini(&gw->node_queues.clients);
+    map_fini(&gw->node_waits->clients);
 }
 
 /* ---- joining and leaving a queue ---- */
@@ -225,21 +225,9 @@ static bool is_about_to_be_sent(const struct request *r)
            request_awaits(r, AWAITS_OFFER) || request_awaits(r, AWAITS_SPEC) || request_awaits(r, AWAITS_EARLIER_CALLS);
 }
 
-/* Returns whether the client has used half of max_in_flight_per_client. A user's queued calls are counted separately
- * from its other calls (E-3103), so both are added. Without a user, the limit applies to the socket. */
-static bool uses_half_its_limit(const struct request *r)
-{
-    const struct client_limits *limits = r->gw->o.limits;
-    const struct queued_calls *queued = queue_calls_of(&r->gw->pools[POOL_ASYNC].queue, r->asker);
-    size_t calls = r->waiting->of_socket ? *r->waiting->of_socket : 0;
-    if (r->asker->is_user)
-        calls = r->asker->held[COMMON_REQUESTS] + (queued ? queued->calls : 0);
-    return limits && 2 * calls >= limits->value[LIMIT_CLIENT_IN_FLIGHT];
-}
-
 static bool is_time_over(const struct client_queue *q)
 {
-    const struct node_queues *all = &q->gw->node_queues;
+    const struct node_waits *all = q->gw->node_waits;
     return (q->until_us && now_us(q) >= q->until_us) || (all->stop_us && now_us(q) >= all->boot_stop_us);
 }
 
@@ -255,7 +243,7 @@ static bool catches_up(const struct client_queue *q, const struct request *r)
  * node. A client that is near its in-flight limit cannot afford that wait. */
 static bool runs_alone(const struct client_queue *q, const struct request *r)
 {
-    return catches_up(q, r) && !uses_half_its_limit(r);
+    return catches_up(q, r) && !share_uses_half_its_limit(r);
 }
 
 static bool holds_up_others(const struct client_queue *q, const struct request *r)
@@ -398,7 +386,7 @@ static bool end_pass(struct client_queue *q)
 {
     if (list_empty(&q->calls) && q->racing == 0) {
         list_remove(&q->due);
-        free(map_del(&q->gw->node_queues.clients, slice_make(&q->key, sizeof(q->key))));
+        free(map_del(&q->gw->node_waits->clients, slice_make(&q->key, sizeof(q->key))));
         return false;
     }
     bool goes_on = q->wants_pass;
@@ -427,7 +415,7 @@ static bool advance(struct client_queue *q)
 /* The clients are served round-robin, one step each, so that a long queue cannot delay the others. */
 bool client_queues_serve(struct gateway *gw)
 {
-    struct list *due = &gw->node_queues.due_clients;
+    struct list *due = &gw->node_waits->due_clients;
     for (uint32_t steps = 0; steps < NODE_QUEUE_TURN_CALLS && !list_empty(due); steps++) {
         struct client_queue *q = container_of(list_pop(due), struct client_queue, due);
         if (advance(q))
@@ -439,7 +427,7 @@ bool client_queues_serve(struct gateway *gw)
 void client_queues_look_again(struct gateway *gw, bool is_event)
 {
     struct client_queue *q;
-    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;) {
+    for (size_t pos = 0; (q = map_next(&gw->node_waits->clients, &pos, NULL)) != NULL;) {
         q->has_looked_again = q->has_looked_again && !is_event;
         q->wants_pass = true;
         make_due(q);
@@ -449,7 +437,7 @@ void client_queues_look_again(struct gateway *gw, bool is_event)
 void client_queues_limit_waits(struct gateway *gw, uint64_t until_us)
 {
     const struct client_queue *q;
-    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;)
+    for (size_t pos = 0; (q = map_next(&gw->node_waits->clients, &pos, NULL)) != NULL;)
         list_each (r, struct request, ticket.link, &q->calls)
             if (is_parked(r) && r->wait.timer.deadline_us > until_us)
                 wait_move_timer(r, until_us - now_us(q));

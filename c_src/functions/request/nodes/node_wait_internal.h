@@ -7,16 +7,33 @@
 /* The most calls of each kind of queue that are woken in one iteration of the event loop. */
 enum { NODE_QUEUE_TURN_CALLS = 256 };
 
+/* All calls that wait for a node. */
+struct node_waits {
+    struct gateway *gw;
+    struct list for_news;    /* the calls that wait for news of any node */
+    struct timer news_timer; /* wakes them after the offers have changed */
+    struct list services;    /* one queue for each service that has waiting calls with a hash or sticky key */
+    struct map clients;      /* struct client_queue, by service and client */
+    struct list due_clients; /* the client queues that have work to do */
+    struct timer timer;      /* armed while there is any queue */
+    uint64_t next_look_us;
+    uint64_t closed_us;    /* when a connection to a node was last closed */
+    uint64_t stop_us;      /* during a shutdown, the deadline for calls that wait for any node; otherwise 0 */
+    uint64_t boot_stop_us; /* during a shutdown, the deadline for calls that wait for a booting node */
+    uint64_t lost_at_stop; /* the count of lost acknowledged calls when the shutdown began */
+    bool is_being_served;
+};
+
 /* Returns whether any call is waiting for a node, or was until a moment ago. */
 static inline bool node_timer_runs(const struct gateway *gw)
 {
-    return timer_armed(&gw->node_queues.timer);
+    return timer_armed(&gw->node_waits->timer);
 }
 
 /* Starts the timer, unless it is running. Call this before creating a queue. Returns false without memory. */
 static inline bool node_timer_start(struct gateway *gw)
 {
-    struct node_queues *all = &gw->node_queues;
+    struct node_waits *all = gw->node_waits;
     if (node_timer_runs(gw))
         return true;
     all->next_look_us = gw->o.timers->now_us + REQUEST_LOOK_AGAIN_US;
@@ -27,7 +44,7 @@ static inline bool node_timer_start(struct gateway *gw)
  * memory. */
 static inline void node_timer_hasten(struct gateway *gw)
 {
-    (void)timer_arm_in(gw->o.timers, &gw->node_queues.timer, 0);
+    (void)timer_arm_in(gw->o.timers, &gw->node_waits->timer, 0);
 }
 
 /* ---- the clients' queues ---- */

@@ -1,11 +1,13 @@
 /* request_nodes.c: see request_nodes.h. Collects the facts for route_decide(), and carries out its decision. */
 #include "request_nodes.h"
 
+#include <stdlib.h>
+
 #include "../record/request_state.h"
 #include "cluster/discovery/node_exports.h"
 #include "functions/routes/connected_nodes.h"
 #include "node_wait.h"
-#include "node_wait_internal.h"
+#include "nodes_internal.h"
 #include "request_releases.h"
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
@@ -28,56 +30,68 @@ static void wake(struct list *waiter)
     wait_resume(waiter_of_link(waiter));
 }
 
-bool nodes_init(struct gateway *gw)
+static bool open_routing(struct gateway *gw)
 {
     const struct gateway_options *o = &gw->o;
     struct err e = {.text = ""};
-    gw->nodes = (struct nodes_cache){.call = &gw->o.call,
-                                     .timers = gw->o.timers,
-                                     .offers = gw->o.offers,
-                                     .code_nodes = gw->o.code_nodes,
-                                     .lifetime_us = (uint64_t)gw->o.set.nodes_cache_ms * 1000,
-                                     .sorts_answers = is_on(gw->o.set.sort_nodes),
-                                     .code_node = code_node,
-                                     .service_node = service_node,
-                                     .wake = wake,
-                                     .ctx = gw};
-    gw->unknown = (struct unknown_nodes){&o->call, o->timers, o->offers, o->dials, .ctx = o->service_ctx};
-    gw->sticky = sticky_records_open(o->workers, o->db, o->metrics, o->set.max_sticky, &e);
-    if (!gw->sticky || (o->workers && unknown_nodes_share(&gw->unknown, o->workers, &e) != BG_OK)) {
+    gw->routing->nodes = (struct nodes_cache){.call = &gw->o.call,
+                                              .timers = gw->o.timers,
+                                              .offers = gw->o.offers,
+                                              .code_nodes = gw->o.code_nodes,
+                                              .lifetime_us = (uint64_t)gw->o.set.nodes_cache_ms * 1000,
+                                              .sorts_answers = is_on(gw->o.set.sort_nodes),
+                                              .code_node = code_node,
+                                              .service_node = service_node,
+                                              .wake = wake,
+                                              .ctx = gw};
+    gw->routing->unknown = (struct unknown_nodes){&o->call, o->timers, o->offers, o->dials, .ctx = o->service_ctx};
+    gw->routing->sticky = sticky_records_open(o->workers, o->db, o->metrics, o->set.max_sticky, &e);
+    if (!gw->routing->sticky || (o->workers && unknown_nodes_share(&gw->routing->unknown, o->workers, &e) != BG_OK)) {
         log_error("request", "the tables for routes cannot be opened", "reason=\"%s\"", e.text);
         return false;
     }
-    gw->selector = node_selector_new(gw->sticky);
-    return gw->selector != NULL;
+    gw->routing->selector = node_selector_new(gw->routing->sticky);
+    return gw->routing->selector != NULL;
 }
 
 void nodes_fini(struct gateway *gw)
 {
-    node_selector_free(gw->selector);
-    sticky_records_close(gw->sticky);
-    unknown_nodes_fini(&gw->unknown);
-    nodes_cache_fini(&gw->nodes);
+    node_selector_free(gw->routing->selector);
+    sticky_records_close(gw->routing->sticky);
+    unknown_nodes_fini(&gw->routing->unknown);
+    nodes_cache_fini(&gw->routing->nodes);
+    free(gw->routing);
+}
+
+bool nodes_init(struct gateway *gw)
+{
+    gw->routing = calloc(1, sizeof(*gw->routing));
+    if (!gw->routing)
+        return false;
+    if (open_routing(gw))
+        return true;
+    nodes_fini(gw);
+    return false;
 }
 
 struct node_selector *gateway_node_selector(const struct gateway *gw)
 {
-    return gw->selector;
+    return gw->routing->selector;
 }
 
 struct sticky_records *gateway_sticky_records(const struct gateway *gw)
 {
-    return gw->sticky;
+    return gw->routing->sticky;
 }
 
 const struct nodes_cache *gateway_nodes_cache(const struct gateway *gw)
 {
-    return &gw->nodes;
+    return &gw->routing->nodes;
 }
 
 static struct node_list *common_answer(struct gateway *gw, const struct fun_config *fc)
 {
-    return nodes_cache_state(&gw->nodes, fc, ANY_RELEASE).list;
+    return nodes_cache_state(&gw->routing->nodes, fc, ANY_RELEASE).list;
 }
 
 const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count)
@@ -101,7 +115,7 @@ static uint64_t release_to_ask(const struct nodes_sources *sources, uint32_t i)
 
 static struct nodes_state state_of(struct gateway *gw, const struct nodes_sources *sources, uint32_t i)
 {
-    return nodes_cache_state(&gw->nodes, sources->each[i].fc, release_to_ask(sources, i));
+    return nodes_cache_state(&gw->routing->nodes, sources->each[i].fc, release_to_ask(sources, i));
 }
 
 /* Returns a number that identifies this set of releases, whatever their order. */
@@ -148,8 +162,9 @@ static struct route_decision ask_and_decide(struct request *r, const struct node
         struct route_decision d = route_decide(&facts);
         if (d.verdict != ROUTE_ASK)
             return d;
-        nodes_cache_ask(&gw->nodes, sources->each[d.release].fc, release_to_ask(sources, d.release), is_connecting);
-        route_note_asked(&r->route, gw->nodes.tick);
+        nodes_cache_ask(&gw->routing->nodes, sources->each[d.release].fc, release_to_ask(sources, d.release),
+                        is_connecting);
+        route_note_asked(&r->route, gw->routing->nodes.tick);
         releases[d.release].cached = state_of(gw, sources, d.release);
         releases[d.release].was_asked = true;
     }
@@ -161,7 +176,7 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
     bool is_connecting = false;
     if (sources->count == 0)
         return STEP_NEXT;
-    route_look_at(&r->route, subject_of(sources), gw->nodes.tick);
+    route_look_at(&r->route, subject_of(sources), gw->routing->nodes.tick);
     struct route_decision d = ask_and_decide(r, sources, need, &is_connecting);
     if (d.verdict == ROUTE_CALL)
         return STEP_NEXT;
@@ -195,7 +210,7 @@ enum step nodes_resolve(struct request *r, struct failure *f)
 {
     if (r->route.nodes)
         return STEP_NEXT;
-    struct node_list *l = r->route.search.subject ? NULL : nodes_cache_fresh(&r->gw->nodes, r->fc);
+    struct node_list *l = r->route.search.subject ? NULL : nodes_cache_fresh(&r->gw->routing->nodes, r->fc);
     if (!l) {
         enum step step = ask_own(r, NEED_NODES, f);
         if (step != STEP_NEXT)
@@ -311,7 +326,7 @@ enum step releases_join_nodes(const struct releases *all, const struct offer_ser
 {
     struct node_join join = {0};
     bool only_own_nodes = all->keeps_requests && fun_config_names_connected(all->senior) &&
-                          node_list_means_offering_nodes(&r->gw->nodes, s);
+                          node_list_means_offering_nodes(&r->gw->routing->nodes, s);
     if (all->count == 0 || has_joined_lists(all, s, r->fc))
         return r->fc->nodes_kind == NODES_LIST ? STEP_NEXT : nodes_resolve(r, f);
     if (only_own_nodes) {
@@ -377,48 +392,47 @@ bool code_nodes_pending(const struct gateway *gw, const struct fun_config *fc)
 
 void gateway_node_stops(struct gateway *gw, struct slice node)
 {
-    unknown_nodes_stops(&gw->unknown, node);
+    unknown_nodes_stops(&gw->routing->unknown, node);
 }
 
 void gateway_link_closed(struct gateway *gw, struct slice node, bool was_silent)
 {
-    gw->node_queues.closed_us = gw->o.timers->now_us;
-    unknown_nodes_link_closed(&gw->unknown, node, was_silent);
+    node_wait_note_link_closed(gw);
+    unknown_nodes_link_closed(&gw->routing->unknown, node, was_silent);
 }
 
 void gateway_dial_failed(struct gateway *gw, struct slice node, uint64_t began_us)
 {
-    unknown_nodes_dial_failed(&gw->unknown, node, began_us);
+    unknown_nodes_dial_failed(&gw->routing->unknown, node, began_us);
     gateway_links_changed(gw);
 }
 
 void gateway_link_lost(struct gateway *gw, struct slice node)
 {
-    unknown_nodes_link_lost(&gw->unknown, node);
+    unknown_nodes_link_lost(&gw->routing->unknown, node);
 }
 
 void gateway_node_leaves(struct gateway *gw)
 {
-    nodes_cache_links_changed(&gw->nodes);
+    nodes_cache_links_changed(&gw->routing->nodes);
 }
 
 void gateway_node_list_changed(struct gateway *gw)
 {
-    nodes_cache_links_changed(&gw->nodes);
+    nodes_cache_links_changed(&gw->routing->nodes);
 }
 
 void gateway_offers_changed(struct gateway *gw, struct slice service)
 {
-    nodes_cache_expire(&gw->nodes, service);
-    unknown_nodes_offers_changed(&gw->unknown, service);
-    if (!list_empty(&gw->for_link) || node_timer_runs(gw))
-        timer_arm_in(gw->o.timers, &gw->link_timer, 0);
+    nodes_cache_expire(&gw->routing->nodes, service);
+    unknown_nodes_offers_changed(&gw->routing->unknown, service);
+    node_wait_note_offers(gw);
 }
 
 void gateway_node_up(struct gateway *gw, struct slice node)
 {
     node_exports_node_up(gw->exports, node);
-    nodes_cache_links_changed(&gw->nodes);
-    unknown_nodes_link_up(&gw->unknown, node);
+    nodes_cache_links_changed(&gw->routing->nodes);
+    unknown_nodes_link_up(&gw->routing->unknown, node);
     gateway_links_changed(gw);
 }

@@ -9,8 +9,7 @@
 #include "cluster/discovery/node_set.h"
 #include "request_releases.h"
 
-/* Sets up the gateway's routing state (see functions/routes). Returns false on failure. nodes_fini() must be called in
- * either case. */
+/* These create and free gateway.routing. */
 bool nodes_init(struct gateway *gw) MUST_CHECK;
 void nodes_fini(struct gateway *gw);
 /* Calls the sources' nodes functions and waits for them, as far as route_decide() requires. Returns STEP_AGAIN while

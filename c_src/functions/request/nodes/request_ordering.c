@@ -1,11 +1,27 @@
 /* request_ordering.c: see request_ordering.h. */
 #include "request_ordering.h"
 
+#include <stdlib.h>
+
 #include "../load/request_balance.h"
 #include "functions/offers/offer_query.h"
 #include "functions/rules/breaker.h"
 #include "nodes_internal.h"
 #include "request_releases.h"
+
+/* What has been logged about keyed calls, so that each change is logged only once. */
+struct keyed_log {
+    /* One hash for each node and service whose keyed calls currently go to a substitute node. */
+    uint64_t passed_over[64];
+    uint32_t count;
+    uint64_t next_look_us; /* when to check again for another gateway; UINT64_MAX once the log has warned of one */
+};
+
+/* What the order of nodes remembers between requests. */
+struct ordering_notes {
+    struct keyed_log keyed;
+    uint64_t silence_until_us; /* until this time, calls check whether a node has stopped responding */
+};
 
 /* ---- silent nodes ---- */
 
@@ -15,14 +31,23 @@ enum { REPORT_LASTS_US = 2 * 1000 * 1000 };
 
 /* A call with a hash or sticky key stays on the silent node, because its state is there. A `nodes: [node()]` function
  * needs no such rule, since it has only one candidate. */
-bool silence_should_avoid_node(const struct request *r, struct slice node)
+static bool silence_should_avoid_node(const struct request *r, struct slice node)
 {
     return !r->route.key.keeps_state && call_node_state(&r->gw->o.call, node).is_silent;
 }
 
+enum node_rank silence_node_rank(const struct request *r, struct slice node)
+{
+    const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
+    const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->ordering->silence_until_us;
+    if (may_be_silent && silence_should_avoid_node(r, node))
+        return NODE_RANK_AVOIDED;
+    return route_rank(&r->route, &r->gw->o.call, node, rank);
+}
+
 void silence_note(struct gateway *gw)
 {
-    gw->silence_until_us = gw->o.timers->now_us + REPORT_LASTS_US;
+    gw->ordering->silence_until_us = gw->o.timers->now_us + REPORT_LASTS_US;
 }
 
 /* ---- pinned calls ---- */
@@ -51,7 +76,8 @@ enum { PEERS_LOOK_US = 1000000 };
  * there. */
 static bool may_join(const struct request *r, const struct fun_config *fc, struct slice node)
 {
-    return fun_config_names_connected(fc) || offer_seen_only_by_sibling(&r->gw->unknown, keyed_service(r), node);
+    return fun_config_names_connected(fc) ||
+           offer_seen_only_by_sibling(&r->gw->routing->unknown, keyed_service(r), node);
 }
 
 static bool asks_each_release(const struct offer_service *s, const struct fun_config *fc)
@@ -65,7 +91,7 @@ static bool asks_each_release(const struct offer_service *s, const struct fun_co
 static struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc)
 {
     const struct offer_service *s = fc->nodes_kind == NODES_LOCAL ? NULL : keyed_service(r);
-    struct node_list *unknown = s ? unknown_nodes_of(&r->gw->unknown, s) : NULL;
+    struct node_list *unknown = s ? unknown_nodes_of(&r->gw->routing->unknown, s) : NULL;
     struct node_join join = {0};
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
@@ -100,22 +126,20 @@ static const struct offer_service *service_with_lead(const struct request *r)
 
 bool keyed_awaits_lead(const struct request *r)
 {
-    const struct offer_service *s = service_with_lead(r);
+    struct unknown_nodes *u = &r->gw->routing->unknown;
+    unknown_nodes_read_reports(u);
+    const struct offer_service *s = unknown_nodes_may_exist(u) ? service_with_lead(r) : NULL;
+    if (!s || !unknown_nodes_look_for_service(u, s))
+        return false;
     const struct offer_query q = request_query(r);
-    return s && unknown_node_may_lead(&r->gw->unknown, s, &q);
-}
-
-bool keyed_look_for_lead_slowly(const struct request *r)
-{
-    const struct offer_service *s = service_with_lead(r);
-    return s && unknown_nodes_look_for_service(&r->gw->unknown, s);
+    return unknown_node_may_lead(u, s, &q);
 }
 
 /* Starts to connect to those of the request's nodes that have not been heard from, and starts their waiting periods.
  * Call it before the nodes are sorted by a key. */
 static void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc)
 {
-    struct unknown_nodes *u = &r->gw->unknown;
+    struct unknown_nodes *u = &r->gw->routing->unknown;
     const struct offer_service *s = keyed_service(r);
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
@@ -130,7 +154,7 @@ static void keyed_look_for_nodes(const struct request *r, const struct fun_confi
 static void look_for_other_gateway(struct gateway *gw)
 {
     struct slice other = gw->o.other_gateway ? gw->o.other_gateway(gw->o.service_ctx) : SLICE_NONE;
-    gw->keyed.next_look_us = other.len ? UINT64_MAX : gw->o.timers->now_us + PEERS_LOOK_US;
+    gw->ordering->keyed.next_look_us = other.len ? UINT64_MAX : gw->o.timers->now_us + PEERS_LOOK_US;
     if (other.len)
         log_warning("request", "another gateway may give a sticky value another node", "gateway=%s hint=\"%s\"",
                     log_text(other), "set requests.max_sticky to 0 on all gateways, which then choose alike");
@@ -163,13 +187,14 @@ void keyed_note_sent(const struct request *r)
     struct slice home = request_nodes(r, &count)[r->route.home];
     bool is_stand_in = r->route.candidate[r->route.next - 1] != r->route.home;
     bool has_records = r->route.key.mode == CHOOSE_STICKY && gw->o.set.max_sticky > 0;
-    if (has_records && gw->o.timers->now_us >= gw->keyed.next_look_us)
+    if (has_records && gw->o.timers->now_us >= gw->ordering->keyed.next_look_us)
         look_for_other_gateway(gw);
     if (is_stand_in)
         metric_inc(gw->o.metrics, METRIC_CALLS_STAND_IN);
     if (is_stand_in && gw->o.dials)
         gw->o.dials->hasten(gw->o.service_ctx, home);
-    bool has_changed = (is_stand_in || gw->keyed.count > 0) && set_passed_over(&gw->keyed, r->fc, home, is_stand_in);
+    bool has_changed = (is_stand_in || gw->ordering->keyed.count > 0) &&
+                       set_passed_over(&gw->ordering->keyed, r->fc, home, is_stand_in);
     if (has_changed && is_stand_in)
         log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in",
                     "service=%s node=%s stand_in=%s hint=\"%s\"", log_text(r->fc->service), log_text(home),
@@ -204,7 +229,7 @@ void ordering_read_key(struct request *r, const struct asked *a, struct fun_conf
                                                .args = args,
                                                .session_user = a->overridden ? a->who->user_id : SLICE_NONE,
                                                .is_hooks_list = r->hook.chooses_nodes};
-        key = node_selector_key(r->gw->selector, fc, &source);
+        key = node_selector_key(r->gw->routing->selector, fc, &source);
     }
     route_set_key(&r->route, &key, r->wait.count);
 }
@@ -253,7 +278,7 @@ static struct node_order sort(struct sorter *s, const struct slice *nodes, uint3
                                        .node_up = is_first_choice,
                                        .node_unknown = key.keeps_state ? is_unknown : NULL,
                                        .ctx = s};
-    struct node_order result = node_selector_choose(gw->selector, s->o->fc, &choice, order, CANDIDATES_MAX);
+    struct node_order result = node_selector_choose(gw->routing->selector, s->o->fc, &choice, order, CANDIDATES_MAX);
     route_set_key(&r->route, &key, r->wait.count);
     return result;
 }
@@ -278,8 +303,8 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
     if (r->route.key.keeps_state)
-        unknown_nodes_read_reports(&r->gw->unknown);
-    if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->unknown)) {
+        unknown_nodes_read_reports(&r->gw->routing->unknown);
+    if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->routing->unknown)) {
         keyed_look_for_nodes(r, o->fc);
         if (awaits_unlisted_node(&s))
             return CHOICE_AWAITS_NODE;
@@ -333,13 +358,13 @@ static struct fun_config *same_config(const struct request *r)
 static struct node_list *newer_answer(const struct request *r, struct fun_config *fc)
 {
     struct gateway *gw = r->gw;
-    const struct nodes_state state = nodes_cache_state(&gw->nodes, fc, ANY_RELEASE);
+    const struct nodes_state state = nodes_cache_state(&gw->routing->nodes, fc, ANY_RELEASE);
     bool is_newer = state.list && (!r->route.nodes || state.list->asked_us >= r->route.nodes->asked_us);
     struct node_list *l = is_newer && state.list != r->route.nodes ? node_list_ref(state.list) : NULL;
     bool have_offers_changed = gw->o.offers && gw->o.offers->epoch != r->route.epoch;
     bool is_connecting = false;
     if (!state.is_fresh && !state.is_own && have_offers_changed)
-        nodes_cache_ask(&gw->nodes, fc, ANY_RELEASE, &is_connecting);
+        nodes_cache_ask(&gw->routing->nodes, fc, ANY_RELEASE, &is_connecting);
     return l;
 }
 
@@ -419,7 +444,7 @@ bool choice_refresh(struct request *r)
     bool is_retry = r->tries.may_have_run || (r->tries.round > 0 && !key->keeps_state);
     /* The mode differs if a hook or another release has replaced the FunConfig. */
     bool has_other_mode = key->mode != r->fc->choose_node_mode;
-    if (!r->tries.may_have_run && keyed_look_for_lead(r) && keyed_awaits_lead(r))
+    if (!r->tries.may_have_run && keyed_awaits_lead(r))
         return false;
     if (pin_holds(r))
         return true;
@@ -427,4 +452,15 @@ bool choice_refresh(struct request *r)
         return order_anew(r);
     route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
     return true;
+}
+
+bool ordering_init(struct gateway *gw)
+{
+    gw->ordering = calloc(1, sizeof(*gw->ordering));
+    return gw->ordering != NULL;
+}
+
+void ordering_fini(struct gateway *gw)
+{
+    free(gw->ordering);
 }

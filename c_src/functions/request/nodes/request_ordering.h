@@ -46,19 +46,9 @@ bool choice_refresh(struct request *r) MUST_CHECK;
  * waits for it (E-171, E-172).
  */
 
-/* The slow path of keyed_look_for_lead(). */
-bool keyed_look_for_lead_slowly(const struct request *r);
-
-/* Starts to connect to the service's nodes that have not been heard from, which keyed_awaits_lead() relies on. Returns
- * false if no node is unknown, so that keyed_awaits_lead() need not be called. */
-static inline bool keyed_look_for_lead(const struct request *r)
-{
-    unknown_nodes_read_reports(&r->gw->unknown);
-    return unknown_nodes_may_exist(&r->gw->unknown) && keyed_look_for_lead_slowly(r);
-}
-
 /* Returns whether the call must wait because an unknown node may turn out to be the right one: the single node of a
- * `nodes: [node()]` function, or a node of the release that holds the keys' state. */
+ * `nodes: [node()]` function, or a node of the release that holds the keys' state. Starts to connect to the service's
+ * nodes that have not been heard from. */
 bool keyed_awaits_lead(const struct request *r);
 
 /* Call this after a keyed call was sent. If it went to a substitute and not to the key's own node (route.home), logs
@@ -89,19 +79,13 @@ bool pin_holds(const struct request *r);
 
 /* Records that some node is silent now, so that calls check their nodes for silence for the next moments. */
 void silence_note(struct gateway *gw);
-/* Returns whether the node is silent, and this request may go to another node instead. Must not be called between
- * call_ops.begin and commit. */
-bool silence_should_avoid_node(const struct request *r, struct slice node);
 
 /* Returns the node's rank for this request, in which a silent node counts as avoided. Like call_node_rank(), it starts
- * to connect to a node that is not connected. */
-static inline enum node_rank silence_node_rank(const struct request *r, struct slice node)
-{
-    const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
-    const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->silence_until_us;
-    if (may_be_silent && silence_should_avoid_node(r, node))
-        return NODE_RANK_AVOIDED;
-    return route_rank(&r->route, &r->gw->o.call, node, rank);
-}
+ * to connect to a node that is not connected. Must not be called between call_ops.begin and commit. */
+enum node_rank silence_node_rank(const struct request *r, struct slice node);
+
+/* These create and free gateway.ordering. */
+bool ordering_init(struct gateway *gw) MUST_CHECK;
+void ordering_fini(struct gateway *gw);
 
 #endif

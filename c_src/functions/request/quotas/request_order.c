@@ -21,10 +21,17 @@
 #include "../record/request_exposed.h"
 #include "../record/request_state.h"
 #include "functions/rules/twin.h"
+#include "request_share.h"
 
 /* A waiting request's timer is armed from the start, with this distant deadline. Waking the request then only moves the
  * timer, which cannot run out of memory. */
 #define WAIT_MAX_US (UINT64_C(3600) * 1000 * 1000)
+
+/* The lines of all closed channels. */
+struct lines {
+    struct list open;  /* the oldest first */
+    struct map newest; /* those with unanswered in_order requests, by line.key */
+};
 
 static struct request *request_at(const struct request *r, struct list *node)
 {
@@ -69,18 +76,18 @@ static void order_line_begins(struct gateway *gw, struct line *line, struct slic
     const struct slice key = slice_make(line->key, sizeof(line->key));
     put_key(line->who.conn, topic, line->key);
     line->successor = HANDLE_NONE;
-    map_del(&gw->newest_lines, key);
-    if (line->who.conn && map_put(&gw->newest_lines, key, line) != BG_OK)
+    map_del(&gw->lines->newest, key);
+    if (line->who.conn && map_put(&gw->lines->newest, key, line) != BG_OK)
         line->key[0] = 0;
 }
 
 static struct line *predecessor(const struct gateway *gw, const struct session *who)
 {
     uint64_t key[2];
-    if (gw->newest_lines.count == 0)
+    if (gw->lines->newest.count == 0)
         return NULL;
     put_key(who->conn, who->topic, key);
-    return map_get(&gw->newest_lines, slice_make(key, sizeof(key)));
+    return map_get(&gw->lines->newest, slice_make(key, sizeof(key)));
 }
 
 /* Is called when all requests of the closed channel have had their reply. Lets the first request of the new channel on
@@ -88,8 +95,8 @@ static struct line *predecessor(const struct gateway *gw, const struct session *
 static void line_passed(struct gateway *gw, struct line *line)
 {
     const struct slice key = slice_make(line->key, sizeof(line->key));
-    if (map_get(&gw->newest_lines, key) == line)
-        map_del(&gw->newest_lines, key);
+    if (map_get(&gw->lines->newest, key) == line)
+        map_del(&gw->lines->newest, key);
     give_turn(request_find(gw, line->successor));
 }
 
@@ -246,10 +253,9 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
         order_line_begins(gw, line, owner->topic);
     }
     line->unfinished = line->waiting.count;
-    list_append(&gw->lines, &line->all);
+    list_append(&gw->lines->open, &line->all);
     asker_hold(gw, line->waiting.asker);
-    asker_take(line->waiting.asker, &gw->kept, line->bytes);
-    gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->kept.used;
+    share_keep_for(gw, line->waiting.asker, 0, line->bytes);
     return line->unfinished;
 }
 
@@ -266,16 +272,20 @@ void line_release(struct gateway *gw, struct line *line)
     if (--line->unfinished > 0) {
         return;
     }
-    asker_give(line->waiting.asker, &gw->kept, line->bytes);
-    gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->kept.used;
+    share_keep_for(gw, line->waiting.asker, line->bytes, 0);
     list_remove(&line->all);
     asker_let_go(gw, line->waiting.asker);
     free(line);
 }
 
+struct line *line_oldest(const struct gateway *gw)
+{
+    return container_of(gw->lines->open.next, struct line, all);
+}
+
 bool gateway_has_lines(const struct gateway *gw)
 {
-    return !list_empty(&gw->lines);
+    return !list_empty(&gw->lines->open);
 }
 
 bool gateway_owes_answer(const struct request_list *waiting)
@@ -286,4 +296,20 @@ bool gateway_owes_answer(const struct request_list *waiting)
         }
     }
     return false;
+}
+
+bool lines_init(struct gateway *gw)
+{
+    struct lines *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    list_init(&all->open);
+    gw->lines = all;
+    return true;
+}
+
+void lines_fini(struct gateway *gw)
+{
+    map_fini(&gw->lines->newest);
+    free(gw->lines);
 }

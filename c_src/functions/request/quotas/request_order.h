@@ -22,4 +22,11 @@ void line_request_ended(struct gateway *gw, struct line *line);
 /* Decrements line.unfinished, and frees the line when it reaches zero. */
 void line_release(struct gateway *gw, struct line *line);
 
+/* Returns the line whose channel has closed first. gateway_has_lines() must be true. */
+struct line *line_oldest(const struct gateway *gw);
+
+/* These create and free gateway.lines. */
+bool lines_init(struct gateway *gw) MUST_CHECK;
+void lines_fini(struct gateway *gw);
+
 #endif

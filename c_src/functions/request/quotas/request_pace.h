@@ -6,10 +6,6 @@
 
 #include "../record/request_record.h"
 
-void pace_init(struct gateway *gw);
-/* Frees the records of slow clients. All requests must have been freed before. */
-void pace_fini(struct gateway *gw);
-
 /* Returns whether the request's client has so much unread output that more might get it disconnected. */
 static inline bool pace_is_full(const struct request *r)
 {
@@ -18,10 +14,7 @@ static inline bool pace_is_full(const struct request *r)
 }
 
 /* The fast and the slow half of pace_wait(). The second needs to be called only if the first returns true. */
-static inline bool pace_may_wait(const struct request *r, bool is_full)
-{
-    return is_full || r->gw->slow_clients.count > 0;
-}
+bool pace_may_wait(const struct request *r, bool is_full);
 
 bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on) MUST_CHECK;
 
@@ -32,5 +25,9 @@ static inline bool pace_wait(struct request *r, go_on_fn *go_on)
     bool is_full = pace_is_full(r);
     return pace_may_wait(r, is_full) && pace_wait_slowly(r, is_full, go_on);
 }
+
+/* These create and free gateway.slow_clients. */
+bool pace_init(struct gateway *gw) MUST_CHECK;
+void pace_fini(struct gateway *gw);
 
 #endif

@@ -7,6 +7,17 @@
 
 #include "../record/request_record.h"
 
+/* A queue of requests that wait for a slot, served round-robin by client. */
+struct queue {
+    struct list turns; /* one entry for each client with waiting requests; the first is served next */
+};
+
+/* The number and the memory of the acknowledged calls that wait for a slot (E-3103). */
+struct queued_calls {
+    size_t calls;
+    size_t bytes;
+};
+
 void queue_init(struct queue *q);
 
 static inline bool queue_is_empty(const struct queue *q)

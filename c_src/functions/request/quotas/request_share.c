@@ -14,6 +14,8 @@
  */
 #include "request_share.h"
 
+#include <stdlib.h>
+
 #include "../record/request_state.h"
 #include "../report/request_report.h"
 #include "base/shared_clients.h"
@@ -23,6 +25,26 @@
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };
 enum { NEWCOMERS_ONE_IN = 10 }; /* the part of a pool that is kept for askers without a place */
+
+/* Limits how many requests run in the background at a time (E-210). There is one pool for async and none requests, and
+ * one for streams. */
+struct pool {
+    struct common places;
+    struct common room; /* the capacity of the queue */
+    struct queue queue;
+    struct gateway_pool counts;
+};
+
+/* What all clients share. */
+struct shares {
+    struct common in_flight;
+    struct common kept;            /* the memory that requests use, against requests.max_kept_bytes */
+    struct queued_calls queued;    /* the queued calls' part of in_flight and kept, which counts in no client's quota */
+    struct pool pools[POOL_KINDS];
+    struct asker others;           /* the one quota for all requests that do not come from a client */
+    struct request_list abandoned; /* the requests in REQUEST_ABANDONED */
+    bool queue_held;               /* whether queued requests must not start now */
+};
 
 /* True when a limit says no; without limits the shares are all there is. */
 static bool refuse_at(const struct gateway *gw, enum limit which, const struct session *who)
@@ -77,7 +99,7 @@ static void publish_in_flight(const struct client_limits *l, struct asker *a, ui
 
 static struct queued_calls queued_of(const struct gateway *gw, const struct asker *a)
 {
-    const struct queued_calls *queued = queue_calls_of(&gw->pools[POOL_ASYNC].queue, a);
+    const struct queued_calls *queued = queue_calls_of(&gw->shares->pools[POOL_ASYNC].queue, a);
     return queued ? *queued : (struct queued_calls){0};
 }
 
@@ -95,15 +117,43 @@ static enum metric counter_of_scope(const struct request_list *waiting, uint32_t
     return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT : METRIC_LIMIT_USER_IN_FLIGHT;
 }
 
+struct asker *share_asker_of_rpc(const struct gateway *gw)
+{
+    return &gw->shares->others;
+}
+
+const struct common *share_memory(const struct gateway *gw)
+{
+    return &gw->shares->kept;
+}
+
+void share_keep_for(struct gateway *gw, struct asker *a, size_t bytes_before, size_t bytes)
+{
+    asker_take(a, &gw->shares->kept, bytes - bytes_before);
+    gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->shares->kept.used;
+}
+
+/* A user's queued calls are counted separately from its other calls (E-3103), so both are added.
+ * Without a user, the limit applies to the socket. */
+bool share_uses_half_its_limit(const struct request *r)
+{
+    const struct client_limits *limits = r->gw->o.limits;
+    const struct queued_calls *queued = queue_calls_of(&r->gw->shares->pools[POOL_ASYNC].queue, r->asker);
+    size_t calls = r->waiting->of_socket ? *r->waiting->of_socket : 0;
+    if (r->asker->is_user)
+        calls = r->asker->held[COMMON_REQUESTS] + (queued ? queued->calls : 0);
+    return limits && 2 * calls >= limits->value[LIMIT_CLIENT_IN_FLIGHT];
+}
+
 const char *share_why_no_record(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
                                 size_t bytes)
 {
-    const struct asker *a = waiting->asker ? waiting->asker : &gw->others;
+    const struct asker *a = waiting->asker ? waiting->asker : &gw->shares->others;
     if (waiting->closing)
         return "its connection is about to be closed, in a stop or an upgrade";
-    if (!asker_fits(a, &gw->in_flight, 1) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
+    if (!asker_fits(a, &gw->shares->in_flight, 1) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
         return "its client has its share of requests.max_in_flight";
-    if (!asker_fits(a, &gw->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
+    if (!asker_fits(a, &gw->shares->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
         return "its client has its share of requests.max_kept_bytes";
     if (!gw->o.limits || client_has_room(gw->o.limits, a, waiting) || socket_has_room_beside_queue(gw, a, waiting))
         return NULL;
@@ -116,14 +166,14 @@ static void count_in_flight(struct request *r, int by)
     r->waiting->count += by;
     if (r->waiting->of_socket)
         *r->waiting->of_socket += by;
-    bool is_abandoned = r->waiting == &r->gw->abandoned;
+    bool is_abandoned = r->waiting == &r->gw->shares->abandoned;
     r->gw->o.metrics->value[is_abandoned ? METRIC_REQUESTS_ABANDONED : METRIC_REQUESTS_IN_FLIGHT] += (uint64_t)by;
 }
 
 /* Moves so much from what the asker holds to its queued calls. Less is more than SIZE_MAX: the sums come out right. */
 static void move_to_queued(const struct request *r, size_t calls, size_t bytes)
 {
-    struct queued_calls *own = queue_calls_of(&r->gw->pools[POOL_ASYNC].queue, r->asker), *all = &r->gw->queued;
+    struct queued_calls *own = queue_calls_of(&r->gw->shares->pools[POOL_ASYNC].queue, r->asker), *all = &r->gw->shares->queued;
     uint32_t before = r->asker->held[COMMON_REQUESTS];
     *own = (struct queued_calls){own->calls + calls, own->bytes + bytes};
     *all = (struct queued_calls){all->calls + calls, all->bytes + bytes};
@@ -155,11 +205,11 @@ static inline void uncount_queued(struct request *r)
 
 static void set_weight(struct request *r, size_t bytes)
 {
-    asker_take(r->asker, &r->gw->kept, bytes - r->share.weight);
+    asker_take(r->asker, &r->gw->shares->kept, bytes - r->share.weight);
     if (r->share.is_queued)
         move_to_queued(r, 0, bytes - r->share.weight);
     r->share.weight = bytes;
-    r->gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = r->gw->kept.used;
+    r->gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = r->gw->shares->kept.used;
 }
 
 void share_weigh(struct request *r)
@@ -175,7 +225,7 @@ void share_enter(struct request *r)
         return;
     list_append(order_place_of(r), &r->in_channel);
     count_in_flight(r, 1);
-    asker_take(r->asker, &r->gw->in_flight, 1);
+    asker_take(r->asker, &r->gw->shares->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] - 1);
     count_if_queued(r);
 }
@@ -187,7 +237,7 @@ void share_leave(struct request *r)
     uncount_queued(r);
     list_remove(&r->in_channel);
     count_in_flight(r, -1);
-    asker_give(r->asker, &r->gw->in_flight, 1);
+    asker_give(r->asker, &r->gw->shares->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] + 1);
     set_weight(r, 0);
 }
@@ -196,10 +246,15 @@ void share_abandon(struct request *r)
 {
     list_remove(&r->in_channel);
     count_in_flight(r, -1);
-    r->waiting = &r->gw->abandoned;
+    r->waiting = &r->gw->shares->abandoned;
     list_append(&r->waiting->head, &r->in_channel);
     count_in_flight(r, 1);
     share_weigh(r);
+}
+
+const struct request_list *share_abandoned(const struct gateway *gw)
+{
+    return &gw->shares->abandoned;
 }
 
 /* -- places for work --------------------------------------------------------------------------- */
@@ -211,15 +266,9 @@ static void pool_init(struct pool *p, const struct requests_settings *set, enum 
     queue_init(&p->queue);
 }
 
-void share_init(struct gateway *gw)
-{
-    pool_init(&gw->pools[POOL_ASYNC], &gw->o.set, COMMON_PLACES, COMMON_QUEUE);
-    pool_init(&gw->pools[POOL_STREAM], &gw->o.set, COMMON_STREAM_PLACES, COMMON_STREAM_QUEUE);
-}
-
 static struct pool *pool_of(const struct request *r)
 {
-    return &r->gw->pools[r->share.pool];
+    return &r->gw->shares->pools[r->share.pool];
 }
 
 static bool fits_place(const struct pool *p, const struct asker *a)
@@ -241,11 +290,11 @@ static const char *why_backlog_is_full(const struct request *r, size_t bytes)
     const struct queued_calls own = queued_of(gw, r->asker);
     size_t entering = !list_linked(&r->in_channel);
     size_t of_client = in_flight_of(r->asker, r->waiting) + (r->asker->is_user ? own.calls : 0) + entering;
-    if (gw->queued.calls == 0 || !who)
+    if (gw->shares->queued.calls == 0 || !who)
         return NULL;
-    if (own.bytes + bytes + gw->queued.bytes > gw->kept.total / 2 && refuse_at(gw, LIMIT_KEPT_BYTES, who))
+    if (own.bytes + bytes + gw->shares->queued.bytes > gw->shares->kept.total / 2 && refuse_at(gw, LIMIT_KEPT_BYTES, who))
         return "queued calls share half of requests.max_kept_bytes";
-    if (!asker_fits(r->asker, &gw->in_flight, own.calls + entering) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
+    if (!asker_fits(r->asker, &gw->shares->in_flight, own.calls + entering) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
         return "its client has its share of requests.max_in_flight";
     if (gw->o.limits && of_client > gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT] && refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who))
         return "its client has reached requests.max_in_flight_per_client";
@@ -280,7 +329,7 @@ bool share_reserve(struct request *r, bool may_wait_first)
 bool share_is_ample(const struct request *r)
 {
     const struct gateway *gw = r->gw;
-    const struct common *const commons[] = {&pool_of(r)->room, &gw->in_flight, &gw->kept};
+    const struct common *const commons[] = {&pool_of(r)->room, &gw->shares->in_flight, &gw->shares->kept};
     for (size_t i = 0; i < ARRAY_SIZE(commons); i++)
         if (3 * commons[i]->used >= common_free(commons[i]))
             return false;
@@ -331,12 +380,19 @@ static void run_pool(struct pool *p)
  * keeps that from running the queue a second time, level by level. */
 void share_queue_run(struct gateway *gw)
 {
-    if (gw->queue_held || gw->is_ending)
+    if (gw->shares->pools[POOL_ASYNC].counts.queued + gw->shares->pools[POOL_STREAM].counts.queued == 0)
         return;
-    gw->queue_held = true;
+    if (gw->shares->queue_held || gw->is_ending)
+        return;
+    gw->shares->queue_held = true;
     for (int kind = 0; kind < POOL_KINDS; kind++)
-        run_pool(&gw->pools[kind]);
-    gw->queue_held = false;
+        run_pool(&gw->shares->pools[kind]);
+    gw->shares->queue_held = false;
+}
+
+void share_hold_queue(struct gateway *gw, bool is_held)
+{
+    gw->shares->queue_held = is_held;
 }
 
 static void on_waited_too_long(struct timer *t)
@@ -426,7 +482,39 @@ void share_release(struct request *r)
 
 struct gateway_pool gateway_pool(const struct gateway *gw, bool stream, uint32_t *idle)
 {
-    const struct pool *p = &gw->pools[stream ? POOL_STREAM : POOL_ASYNC];
+    const struct pool *p = &gw->shares->pools[stream ? POOL_STREAM : POOL_ASYNC];
     *idle = (uint32_t)common_free(&p->places);
     return p->counts;
+}
+
+void asker_hold(struct gateway *gw, struct asker *a)
+{
+    if (a != &gw->shares->others && gw->o.client.hold)
+        gw->o.client.hold(gw->o.client.ctx, a);
+}
+
+void asker_let_go(struct gateway *gw, struct asker *a)
+{
+    if (a != &gw->shares->others && gw->o.client.release)
+        gw->o.client.release(gw->o.client.ctx, a);
+}
+
+bool share_init(struct gateway *gw)
+{
+    struct shares *all = calloc(1, sizeof(*all));
+    if (!all)
+        return false;
+    all->in_flight = (struct common){COMMON_REQUESTS, gw->o.set.max_in_flight, 0};
+    all->kept = (struct common){COMMON_REQUEST_BYTES, gw->o.set.max_kept_bytes, 0};
+    pool_init(&all->pools[POOL_ASYNC], &gw->o.set, COMMON_PLACES, COMMON_QUEUE);
+    pool_init(&all->pools[POOL_STREAM], &gw->o.set, COMMON_STREAM_PLACES, COMMON_STREAM_QUEUE);
+    asker_init(&all->others, 0, false);
+    request_list_init(&all->abandoned);
+    gw->shares = all;
+    return true;
+}
+
+void share_fini(struct gateway *gw)
+{
+    free(gw->shares);
 }

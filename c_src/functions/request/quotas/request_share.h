@@ -7,8 +7,6 @@
 
 #include "../record/request_record.h"
 
-/* Creates the pools for async requests and for streams, with the sizes from the options. */
-void share_init(struct gateway *gw);
 /* Returns NULL if the client may have one more request in flight, with a payload of `bytes` bytes. Otherwise counts the
  * refusal, and returns its reason as a string constant. */
 const char *share_why_no_record(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
@@ -17,9 +15,11 @@ const char *share_why_no_record(const struct gateway *gw, const struct request_l
  * either twice is harmless. */
 void share_enter(struct request *r);
 void share_leave(struct request *r);
-/* Moves a request in flight to gateway.abandoned. It still counts against the quota of its user or address, but no
+/* Moves a request in flight to share_abandoned(). It still counts against the quota of its user or address, but no
  * longer for its channel or socket. */
 void share_abandon(struct request *r);
+/* Returns the requests in REQUEST_ABANDONED. */
+const struct request_list *share_abandoned(const struct gateway *gw);
 /* Recounts the memory that a request in flight uses. Call this whenever its buffers have changed. */
 void share_weigh(struct request *r);
 
@@ -27,6 +27,17 @@ void share_weigh(struct request *r);
 static inline void share_attach(struct request *r, size_t bytes_before, size_t bytes)
 {
     r->share.attached += (uint32_t)(bytes - bytes_before);
+}
+
+/* Returns how much memory all requests use, and may use. */
+const struct common *share_memory(const struct gateway *gw);
+/* Counts memory that belongs to no request against the asker's quota, when its size changes. */
+void share_keep_for(struct gateway *gw, struct asker *a, size_t bytes_before, size_t bytes);
+
+/* Returns whether the quota of the request's client has room for that many more bytes. */
+static inline bool share_has_memory(const struct request *r, size_t bytes)
+{
+    return asker_fits(r->asker, share_memory(r->gw), bytes);
 }
 
 /* Takes a slot of the request's pool, or else reserves room in the pool's queue (E-210). Returns false without memory.
@@ -53,19 +64,28 @@ void share_place_free(struct request *r);
 /* Releases the pool slot or queue entry of a request that ends, and sends its last telemetry event, the end of its
  * task. */
 void share_release(struct request *r);
-/* Starts queued requests for as long as there are free slots. Does nothing while gateway.queue_held is set. */
+/* Starts queued requests for as long as there are free slots. Does nothing while the queue is held. */
 void share_queue_run(struct gateway *gw);
+/* Sets whether queued requests must stay in their queue, because many requests are ending together. */
+void share_hold_queue(struct gateway *gw, bool is_held);
 
-/* Returns whether any request waits for a slot of a pool. */
-static inline bool share_has_queued(const struct gateway *gw)
-{
-    return gw->pools[POOL_ASYNC].counts.queued + gw->pools[POOL_STREAM].counts.queued > 0;
-}
 /* Returns whether the request would get a slot of its pool without being queued. Call share_why_no_room() first, which
  * selects the pool. */
 bool share_has_free_place(const struct request *r);
 /* Returns how many other requests the client has in flight. Its requests in other workers are counted only roughly, and
  * only if it has many in this worker. gateway_options.limits must not be NULL. */
 size_t share_others_in_flight(const struct request *r);
+/* Returns whether the client has used half of max_in_flight_per_client. */
+bool share_uses_half_its_limit(const struct request *r);
+
+/* Returns the one quota for all requests that do not come from a client. */
+struct asker *share_asker_of_rpc(const struct gateway *gw);
+/* Keeps a client's quota record (its asker) alive after the channel has closed, until asker_let_go(). */
+void asker_hold(struct gateway *gw, struct asker *a);
+void asker_let_go(struct gateway *gw, struct asker *a);
+
+/* These create and free gateway.shares. */
+bool share_init(struct gateway *gw) MUST_CHECK;
+void share_fini(struct gateway *gw);
 
 #endif

@@ -1,8 +1,20 @@
 /* request_record.c: reads the caller's session, user and payload back from a struct request. */
 #include "request_record.h"
 
+#include <stdlib.h>
+
 #include "base/text.h"
 #include "functions/request/request_id.h"
+
+/* A hook may return this many roles. Further ones are dropped, which is safe because it only takes rights away. */
+enum { HOOK_ROLES_MAX = 256 };
+
+/* The memory in which request_user() and request_session() return their results. */
+struct caller_texts {
+    struct buf user;             /* the unescaped user id */
+    struct session hook_session; /* the session with the roles that a hook has set */
+    struct slice hook_roles[HOOK_ROLES_MAX];
+};
 
 struct slice request_id_find(const struct gateway *gw, handle_t request)
 {
@@ -23,7 +35,7 @@ struct slice request_user(struct gateway *gw, const struct asked *a)
 {
     if (a->overridden)
         return a->who->user_id;
-    return a->f.user_id.ptr && json_kind(a->f.user_id) == JSON_STRING ? json_string_in(a->f.user_id, &gw->user)
+    return a->f.user_id.ptr && json_kind(a->f.user_id) == JSON_STRING ? json_string_in(a->f.user_id, &gw->caller->user)
                                                                       : SLICE_NONE;
 }
 
@@ -68,10 +80,10 @@ const struct session *request_session(const struct request *r)
     const struct session *who = line ? &line->who : gw->o.client.session(gw->o.client.ctx, r->channel);
     if (!who || !r->hook.request.len || !term_map_get(hooked_request(r), "user_roles", &roles))
         return who;
-    gw->hook_session = *who;
-    gw->hook_session.roles = gw->hook_roles;
-    gw->hook_session.roles_count = read_roles(roles, gw->hook_roles);
-    return &gw->hook_session;
+    gw->caller->hook_session = *who;
+    gw->caller->hook_session.roles = gw->caller->hook_roles;
+    gw->caller->hook_session.roles_count = read_roles(roles, gw->caller->hook_roles);
+    return &gw->caller->hook_session;
 }
 
 enum liveness request_listener(const struct request *r)
@@ -152,4 +164,16 @@ bool reading_take(struct request *r, struct asked *a)
         return false;
     request_recall(r, a->who, a);
     return true;
+}
+
+bool caller_texts_init(struct gateway *gw)
+{
+    gw->caller = calloc(1, sizeof(*gw->caller));
+    return gw->caller != NULL;
+}
+
+void caller_texts_fini(struct gateway *gw)
+{
+    buf_fini(&gw->caller->user);
+    free(gw->caller);
 }

@@ -217,6 +217,11 @@ void renewal_decide(struct request *r, struct asked *a)
 
 /* ---- the names of the waits, and the time that requests spend in them (O-170) ---- */
 
+/* The time that all requests together have spent in each kind of wait. */
+struct wait_totals {
+    uint64_t us[AWAITED_KINDS];
+};
+
 static const char *const names[AWAITED_KINDS] = {
     [AWAITS_TURN] = "in_order",
     [AWAITS_CLIENT] = "slow_client",
@@ -271,7 +276,7 @@ static void add_wait(struct wait_times *t, enum awaited what, uint64_t us)
 void wait_count_time(struct request *r)
 {
     uint64_t us = present_wait_us(r);
-    r->gw->waited_us[r->wait.what] += us;
+    r->gw->waits->us[r->wait.what] += us;
     add_wait(&r->wait.times, r->wait.what, us);
 }
 
@@ -286,6 +291,17 @@ bool gateway_next_wait(const struct gateway *gw, size_t *pos, struct waited *out
 {
     size_t what = AWAITS_NOTHING + 1 + (*pos)++;
     if (what < AWAITED_KINDS)
-        *out = (struct waited){gw->waited_us[what], names[what]};
+        *out = (struct waited){gw->waits->us[what], names[what]};
     return what < AWAITED_KINDS;
+}
+
+bool waits_init(struct gateway *gw)
+{
+    gw->waits = calloc(1, sizeof(*gw->waits));
+    return gw->waits != NULL;
+}
+
+void waits_fini(struct gateway *gw)
+{
+    free(gw->waits);
 }

@@ -231,4 +231,8 @@ static inline struct request *wait_answered(const struct gateway *gw, uint64_t t
     return r;
 }
 
+/* These create and free gateway.waits. */
+bool waits_init(struct gateway *gw) MUST_CHECK;
+void waits_fini(struct gateway *gw);
+
 #endif

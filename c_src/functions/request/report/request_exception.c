@@ -4,7 +4,15 @@
  */
 #include "request_report.h"
 
+#include <stdlib.h>
+
 enum { REPORTS_PER_S = 20, REASON_BYTES_MAX = 256 * 1024, FRAME_MAX = 300 };
+
+/* How many exceptions were reported in the second that ends at until_us. */
+struct exception_reports {
+    uint32_t count;
+    uint64_t until_us;
+};
 
 /* Parses an exit reason of the form {Error, [{Module, Function, Arguments, Location} | _]} into the error and the top
  * stack frame. */
@@ -61,17 +69,17 @@ bool exception_put(struct buf *out, struct slice reason)
 static bool may_report(const struct request *r, uint64_t *suppressed)
 {
     struct gateway *gw = r->gw;
-    if (gw->o.timers->now_us >= gw->reports_until_us) {
-        gw->reports_until_us = gw->o.timers->now_us + 1000000;
-        gw->reports = 0;
+    if (gw->o.timers->now_us >= gw->exceptions->until_us) {
+        gw->exceptions->until_us = gw->o.timers->now_us + 1000000;
+        gw->exceptions->count = 0;
     }
-    if (gw->reports == REPORTS_PER_S) {
+    if (gw->exceptions->count == REPORTS_PER_S) {
         r->fc->report_limit.suppressed++;
         return false;
     }
     if (!log_limit_pass(&r->fc->report_limit, suppressed))
         return false;
-    gw->reports++;
+    gw->exceptions->count++;
     return true;
 }
 
@@ -115,4 +123,15 @@ void exception_report_unencodable(const struct request *r, const char *why)
     if (buf_ok(&reason) && r->tries.was_sent)
         exception_report(r, buf_slice(&reason));
     buf_fini(&reason);
+}
+
+bool exceptions_init(struct gateway *gw)
+{
+    gw->exceptions = calloc(1, sizeof(*gw->exceptions));
+    return gw->exceptions != NULL;
+}
+
+void exceptions_fini(struct gateway *gw)
+{
+    free(gw->exceptions);
 }

@@ -8,6 +8,7 @@
 #include "request_report.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "../record/request_state.h"
 #include "base/development.h"
@@ -18,11 +19,18 @@
 
 enum { SHAPE_MAX = 600 };
 
+/* What outlasts a request. */
+struct request_logs {
+    struct log_limit limit; /* for the lines that no function's own limit covers */
+    struct buf cause;       /* why the last failed request of an operator has failed, as a C string */
+    handle_t cause_channel; /* the channel of that request */
+};
+
 /* Each function has lines of its own, so that one that always fails does not silence the others; nor can clients, by
  * what is refused to them, silence what is wrong with a function. */
 static bool may_write(const struct request *r, const struct failure *f, uint64_t *suppressed)
 {
-    struct log_limit *limit = r->fc && f->what ? &r->fc->log_limit : &r->gw->log_limit;
+    struct log_limit *limit = r->fc && f->what ? &r->fc->log_limit : &r->gw->logs->limit;
     return log_enabled(LOG_DEBUG) ||
            (log_enabled(f->what ? LOG_WARNING : LOG_INFO) && log_limit_pass(limit, suppressed));
 }
@@ -100,7 +108,7 @@ static void write_line(const struct request *r, const struct failure *f, enum lo
 void request_log_ended(const struct request *r)
 {
     static const struct failure none;
-    struct log_limit *limit = r->fc ? &r->fc->slow_log_limit : &r->gw->log_limit;
+    struct log_limit *limit = r->fc ? &r->fc->slow_log_limit : &r->gw->logs->limit;
     uint64_t suppressed = 0;
     bool all = log_requests_from_us == 0;
     enum log_level level = all ? LOG_INFO : LOG_WARNING;
@@ -171,7 +179,7 @@ void request_keep_failure(const struct request *r, const struct failure *f)
 void request_keep_cause(const struct request *r, const struct failure *f)
 {
     const struct session *who = request_session(r);
-    struct buf *text = &r->gw->cause;
+    struct buf *text = &r->gw->logs->cause;
     if (!who || !who->is_operator)
         return;
     buf_reset(text);
@@ -184,12 +192,12 @@ void request_keep_cause(const struct request *r, const struct failure *f)
     else if (f->kind == FAILURE_TIMEOUT && r->fc)
         buf_printf(text, "; its FunConfig allows %u ms", r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS);
     buf_putc(text, '\0');
-    r->gw->cause_channel = buf_ok(text) && text->len > 1 ? r->channel : HANDLE_NONE;
+    r->gw->logs->cause_channel = buf_ok(text) && text->len > 1 ? r->channel : HANDLE_NONE;
 }
 
 const char *request_cause(const struct request *r)
 {
-    return r->channel != HANDLE_NONE && r->channel == r->gw->cause_channel ? (const char *)r->gw->cause.data : NULL;
+    return r->channel != HANDLE_NONE && r->channel == r->gw->logs->cause_channel ? (const char *)r->gw->logs->cause.data : NULL;
 }
 
 void request_log(const struct request *r, const struct failure *f, const char *class)
@@ -238,4 +246,16 @@ void after_hook_log(struct fun_config *fc, const struct request *r, const char *
         log_add(&line, "service=%s request_type=%s", log_text(fc->service), log_text(fc->request_type));
     end_with_reason(&line, &fc->after_execute, buf_slice(&text), suppressed);
     buf_fini(&text);
+}
+
+bool request_logs_init(struct gateway *gw)
+{
+    gw->logs = calloc(1, sizeof(*gw->logs));
+    return gw->logs != NULL;
+}
+
+void request_logs_fini(struct gateway *gw)
+{
+    buf_fini(&gw->logs->cause);
+    free(gw->logs);
 }

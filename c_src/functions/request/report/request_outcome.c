@@ -4,6 +4,8 @@
  */
 #include "request_report.h"
 
+#include <stdlib.h>
+
 #include "base/outcomes.h"
 
 static void count_on_node(const struct outcomes *all, struct slice node, uint64_t client, enum outcome how,
@@ -151,10 +153,15 @@ void request_note_turn(struct request *r)
 
 /* ---- acknowledged calls that are lost ---- */
 
+/* What the health checks show of the acknowledged calls that did not run. */
+struct losses {
+    struct lost_call last;
+};
+
 void call_note_cut_off(const struct request *r, const char *why)
 {
-    r->gw->last_lost = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why};
-    slice_cstr(r->fc->service, r->gw->last_lost.service, sizeof(r->gw->last_lost.service));
+    r->gw->losses->last = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why};
+    slice_cstr(r->fc->service, r->gw->losses->last.service, sizeof(r->gw->losses->last.service));
 }
 
 void call_note_lost(const struct request *r, const char *why)
@@ -165,7 +172,7 @@ void call_note_lost(const struct request *r, const char *why)
 
 const struct lost_call *gateway_last_lost_call(const struct gateway *gw)
 {
-    return &gw->last_lost;
+    return &gw->losses->last;
 }
 
 /* ---- whether the function has run ---- */
@@ -221,4 +228,15 @@ void fate_tell(const struct request *r, struct response *error)
         return;
     error->outcome = outcome;
     error->is_interrupted = is_interrupted(r, error);
+}
+
+bool losses_init(struct gateway *gw)
+{
+    gw->losses = calloc(1, sizeof(*gw->losses));
+    return gw->losses != NULL;
+}
+
+void losses_fini(struct gateway *gw)
+{
+    free(gw->losses);
 }

@@ -66,7 +66,8 @@ void exception_report(const struct request *r, struct slice reason);
  * data. */
 void exception_report_unencodable(const struct request *r, const char *why);
 
-/* The trace_ functions (request_trace.c) are called only while a trace is active. */
+/* Returns whether any trace is active. The other trace_ functions (request_trace.c) are called only then. */
+bool trace_is_on(const struct gateway *gw);
 /* Returns one bit for each trace that matches the request. Before the request has its FunConfig, this checks the traces
  * that name no function. Afterwards it checks those that do. */
 uint32_t trace_match(const struct request *r, const struct asked *a);
@@ -78,9 +79,8 @@ void trace_result(const struct request *r, struct slice node, enum call_outcome 
 void trace_send(const struct request *r, const struct response *resp, size_t bytes);
 void trace_end(const struct request *r);
 
-/* The span functions (request_span.c) record distributed traces. Except for the first two, they are called only for
+/* The span functions (request_span.c) record distributed traces. Except for the first, they are called only for
  * requests that are sampled, which have r->span set. */
-struct open_spans *open_spans_new(void);
 /* Begins the span of a new request. Returns the value for r->span, which is 0 if the request is not sampled. gw->spans
  * must not be NULL. */
 uint16_t span_begin(const struct request *r, const struct asked *a);
@@ -131,5 +131,18 @@ void tell_task_start(struct request *r);
 void tell_task_end(const struct request *r);
 /* Reports that the node's circuit breaker has opened or closed. */
 void tell_breaker(const struct gateway *gw, struct slice node, bool open);
+
+/* ---- the state of these files ---- */
+
+bool request_logs_init(struct gateway *gw) MUST_CHECK;
+void request_logs_fini(struct gateway *gw);
+bool traces_init(struct gateway *gw) MUST_CHECK;
+void traces_fini(struct gateway *gw);
+bool spans_init(struct gateway *gw) MUST_CHECK;
+void spans_fini(struct gateway *gw);
+bool exceptions_init(struct gateway *gw) MUST_CHECK;
+void exceptions_fini(struct gateway *gw);
+bool losses_init(struct gateway *gw) MUST_CHECK;
+void losses_fini(struct gateway *gw);
 
 #endif

@@ -35,9 +35,15 @@ struct open_spans {
     uint32_t in_second;
 };
 
-struct open_spans *open_spans_new(void)
+bool spans_init(struct gateway *gw)
 {
-    return calloc(1, sizeof(struct open_spans));
+    gw->spans = gw->o.span.ended ? calloc(1, sizeof(*gw->spans)) : NULL;
+    return gw->spans || !gw->o.span.ended;
+}
+
+void spans_fini(struct gateway *gw)
+{
+    free(gw->spans);
 }
 
 static uint64_t wall_us(void)

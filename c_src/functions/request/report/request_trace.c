@@ -5,7 +5,15 @@
  */
 #include "request_report.h"
 
+#include <stdlib.h>
+
 #include "../record/request_state.h"
+
+/* The traces that operators have started. */
+struct traces {
+    uint32_t on; /* one bit for each filter that is active */
+    struct trace_filter filters[TRACES_MAX];
+};
 
 static bool holds(struct slice wanted, struct slice got)
 {
@@ -83,8 +91,8 @@ uint32_t trace_match(const struct request *r, const struct asked *a)
     bool of_functions = r->fc != NULL;
     uint32_t traces = 0;
     for (unsigned i = 0; i < TRACES_MAX; i++) {
-        const struct trace_filter *f = &gw->traces[i];
-        if ((gw->traces_on >> i & 1) && of_function(f) == of_functions && matches(f, r, a) &&
+        const struct trace_filter *f = &gw->traces->filters[i];
+        if ((gw->traces->on >> i & 1) && of_function(f) == of_functions && matches(f, r, a) &&
             (!of_functions || calls(f, r)))
             traces |= UINT32_C(1) << i;
     }
@@ -140,11 +148,37 @@ void trace_end(const struct request *r)
 int gateway_trace_start(struct gateway *gw, const struct trace_filter *f)
 {
     for (unsigned i = 0; i < TRACES_MAX; i++) {
-        if (gw->traces_on >> i & 1)
+        if (gw->traces->on >> i & 1)
             continue;
-        gw->traces[i] = *f;
-        gw->traces_on |= UINT32_C(1) << i;
+        gw->traces->filters[i] = *f;
+        gw->traces->on |= UINT32_C(1) << i;
         return (int)i;
     }
     return BG_ELIMIT;
+}
+
+void gateway_trace_stop(struct gateway *gw, unsigned trace)
+{
+    uint32_t others = ~(UINT32_C(1) << trace);
+    struct request *r;
+    assert_always(trace < TRACES_MAX);
+    gw->traces->on &= others;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        r->traced &= others;
+}
+
+bool trace_is_on(const struct gateway *gw)
+{
+    return gw->traces->on != 0;
+}
+
+bool traces_init(struct gateway *gw)
+{
+    gw->traces = calloc(1, sizeof(*gw->traces));
+    return gw->traces != NULL;
+}
+
+void traces_fini(struct gateway *gw)
+{
+    free(gw->traces);
 }

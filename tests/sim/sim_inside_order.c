@@ -1,0 +1,9 @@
+/* sim_inside_order.c: see sim_inside.h. */
+#include "sim_inside.h"
+
+#include "c_src/functions/request/quotas/request_order.c" /* NOLINT(bugprone-suspicious-include) */
+
+struct list *inside_lines(const struct gateway *gw)
+{
+    return &gw->lines->open;
+}
