@@ -356,9 +356,11 @@ static void take_outcome(struct request *r, enum call_outcome outcome, struct sl
     if (outcome == CALL_BUSY)
         r->tries.this_round.is_crowded = true;
     if (ran)
-        r->fc->lacked_since_us = r->tries.nodeless_until_us = 0;
+        r->fc->lacked_since_us = 0;
     else if (outcome == CALL_EXIT)
         r->tries.this_round.lacking++;
+    if (ran)
+        node_wait_note_run(r);
     if (is_on(r->gw->o.set.typed_errors) && (outcome == CALL_RETURN || outcome == CALL_EXIT))
         call_ended(r, outcome == CALL_RETURN ? ERROR_RETURNED : ERROR_RAISED, value);
     else if (outcome == CALL_RETURN)
@@ -442,8 +444,8 @@ static enum sending call_node(struct request *r, struct slice node, bool *coming
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;
     admit_note_sent(r);
-    if (r->ticket.queue)
-        client_queue_note_sent(r);
+    if (r->node_wait.queue)
+        node_wait_note_sent(r);
     if (r->route.has_home)
         keyed_note_sent(r);
     if (balance_watches(r))
@@ -482,7 +484,7 @@ static bool begin_round(struct request *r)
     if (choice_refresh(r))
         return true;
     struct failure refusal;
-    if (keyed_wait(r, &refusal))
+    if (node_wait_for_key(r, &refusal))
         step_aside(r);
     else
         finish_last_round(r, &refusal);
@@ -495,31 +497,6 @@ static void call_again(struct request *r, const struct failure *last)
         report_repeated(r, last);
     if (begin_round(r))
         call_next(r, NULL);
-}
-
-static bool lacks_room(const struct request *r)
-{
-    return r->tries.this_round.is_crowded && !r->tries.this_round.has_run;
-}
-
-/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. */
-static bool wait_for_room(struct request *r)
-{
-    static const struct failure waits = {.what = "an acknowledged call waits for its node",
-                                         .words = "the node is connected, but takes no call"};
-    if (!lacks_room(r) || r->has_dropped_args)
-        return false;
-    uint64_t patient_until_us = r->since_us + (uint64_t)r->gw->o.set.queue_timeout_ms * 1000;
-    bool is_patient = request_is_promised(r) && call_has_round_left(r) && r->gw->o.timers->now_us < patient_until_us;
-    enum liveness listener = is_patient ? LIVENESS_UNKNOWN : request_listener(r);
-    if (listener == LIVENESS_SHOWN)
-        return false;
-    if (listener == LIVENESS_UNKNOWN)
-        request_log(r, &waits, NULL);
-    if (!wait_at_most(r, AWAITS_ROOM, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
-        return false;
-    step_aside(r);
-    return true;
 }
 
 /* E-216: lets an acknowledged call choose its nodes again. Returns false without memory, or without its payload. */
@@ -566,7 +543,7 @@ static void call_after_wait(struct request *r)
     if (!begin_round(r))
         return;
     if (needs_new_nodes(r)) {
-        r->link_until_us = 0; /* The new nodes may have to be connected first. */
+        node_wait_reset_time(r); /* The new nodes may have to be connected first. */
         if (renew_nodes(r, false))
             return;
     }
@@ -587,7 +564,7 @@ static bool awaits_own_node(const struct request *r)
 /* E-2215: a node that will soon take the call is better than one that stops. */
 static bool is_worse_than_waiting(const struct request *r, struct slice node)
 {
-    return !r->tries.may_have_run && link_wait_is_better_than(r, node);
+    return !r->tries.may_have_run && node_wait_is_better_than(r, node);
 }
 
 /* E-1292: a wrong argument is answered as in stage_arguments(). */
@@ -602,19 +579,10 @@ static enum spec_verdict check_arguments(struct request *r, struct slice node)
     return verdict;
 }
 
-/* E-216: lets an acknowledged call outlast the restart of its nodes. */
-static bool wait_for_any_node(struct request *r)
-{
-    if (!nodeless_wait(r))
-        return false;
-    step_aside(r);
-    return true;
-}
-
 /* E-174, E-175: returns false if the call waits or has ended, since the node boots or earlier calls go first. */
 static bool may_go_now(struct request *r, struct slice node, const struct failure *last)
 {
-    enum clearance clearance = nodeless_clear(r, node);
+    enum clearance clearance = node_wait_clear(r, node);
     if (clearance == CLEARANCE_GIVEN)
         return true;
     if (last)
@@ -622,7 +590,7 @@ static bool may_go_now(struct request *r, struct slice node, const struct failur
     if (clearance == CLEARANCE_WAITS)
         step_aside(r);
     else
-        finish_last_round(r, &nodeless_backlog_first);
+        finish_last_round(r, &node_wait_backlog_first);
     return false;
 }
 
@@ -639,7 +607,7 @@ static const struct failure *why_nobody_took_it(const struct request *r)
         .words = "its function is a stream by now, which cannot take a call that was acknowledged as async or none"};
     if (r->tries.this_round.lacking)
         return &outcomes[CALL_ABSENT];
-    if (!lacks_room(r) && nodeless_has_become_stream(r))
+    if (!round_lacks_room(r) && node_wait_has_become_stream(r))
         return &retyped;
     const struct failure *why = r->tries.may_have_run ? NULL : choice_why_no_node(r);
     if (why)
@@ -649,7 +617,7 @@ static const struct failure *why_nobody_took_it(const struct request *r)
 
 static bool wait_for_link(struct request *r)
 {
-    if (!link_wait(r, AWAITS_LINK))
+    if (!node_wait_for_news(r, AWAITS_LINK))
         return false;
     admit_pause(r);
     return true;
@@ -671,6 +639,29 @@ static void go_on_without_place(struct request *r, const struct failure *last, b
     route_rewind(&r->route);
     r->tries.this_round = (struct round_state){0};
     call_begin(r);
+}
+
+/* E-216: no node has taken the call in this round. Returns true if it waits for one, or chooses its nodes again.
+ * is_coming tells that one of them will soon take calls. */
+static bool wait_for_node(struct request *r, const struct failure *last, bool is_coming)
+{
+    if (is_coming && !r->tries.may_have_run && wait_for_link(r)) {
+        note_wait(r);
+    } else if (node_wait_for_room(r)) {
+        step_aside(r);
+    } else if (needs_new_nodes(r) && renew_nodes(r, false)) {
+        return true;
+    } else if (node_wait_for_any(r)) {
+        step_aside(r);
+        return true;
+    } else {
+        return false;
+    }
+    if (is_coming)
+        node_wait_hold_later_calls(r);
+    if (last)
+        report_repeated(r, last);
+    return true;
 }
 
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
@@ -700,7 +691,7 @@ static void call_next(struct request *r, const struct failure *last)
         if (sending == SENDING_PASSED_OVER) {
             if (coming && awaits_own_node(r) && wait_for_link(r))
                 return;
-            if (r->route.next == 1 && lacks_room(r) && pin_holds(r))
+            if (r->route.next == 1 && round_lacks_room(r) && pin_holds(r))
                 break;
             continue;
         }
@@ -712,24 +703,8 @@ static void call_next(struct request *r, const struct failure *last)
             kept_note_last_round(r);
         return;
     }
-    if (begin_again(r, 0))
-        return;
-    bool awaits_link = coming && !r->tries.may_have_run && wait_for_link(r);
-    if (awaits_link) {
-        note_wait(r);
-        nodeless_note_link_wait(r);
-    }
-    bool awaits_room = !awaits_link && wait_for_room(r);
-    if (awaits_room && coming)
-        nodeless_note_late_link(r);
-    if (awaits_link || awaits_room) {
-        if (last)
-            report_repeated(r, last);
-        return;
-    }
-    if ((needs_new_nodes(r) && renew_nodes(r, false)) || wait_for_any_node(r))
-        return;
-    round_failed(r, last ? last : why_nobody_took_it(r));
+    if (!begin_again(r, 0) && !wait_for_node(r, last, coming))
+        round_failed(r, last ? last : why_nobody_took_it(r));
 }
 
 /* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one, and other calls get its
@@ -805,8 +780,7 @@ static void log_wait(const struct request *r)
 {
     struct log_line line;
     const bool awaits_place = request_awaits(r, AWAITS_BOUND) || request_awaits(r, AWAITS_POOL);
-    const bool awaits_node = request_awaits(r, AWAITS_ROOM) || request_awaits(r, AWAITS_ANY_NODE) ||
-                             request_awaits(r, AWAITS_BOOT) || request_awaits(r, AWAITS_EARLIER_CALLS);
+    const bool awaits_node = node_wait_state(r) >= NODE_WAIT_OUTAGE;
     if (!(awaits_place || awaits_node) || !log_enabled(LOG_DEBUG))
         return;
     log_begin(&line, LOG_DEBUG, "request", "an acknowledged call waits");

@@ -109,7 +109,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->channel = channel;
     request_begin(r);
     r->since_us = gw->o.timers->now_us;
-    r->ticket.arrival = ++gw->records->arrivals;
+    r->arrival = ++gw->records->arrivals;
     r->result = RESULT_DROPPED;
     return r;
 }
@@ -167,8 +167,8 @@ static void end_for_client(struct request *r)
     wait_end(r);
     if (r->wait.times.total_us > 0)
         function_times_wait(gw->times, r->fc, r->wait.times.total_us);
-    if (r->ticket.queue || r->ticket.races_in)
-        client_queue_note_end(r);
+    if (r->node_wait.queue || r->node_wait.races_in)
+        node_wait_note_end(r);
     if (r->order != ORDER_NONE)
         order_leave(r);
     if (request_has_stream(r)) {

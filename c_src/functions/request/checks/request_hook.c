@@ -42,7 +42,7 @@ static bool may_call(const struct request *r, struct slice node, struct slice mo
 static bool may_await_home(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
-    bool has_time = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    bool has_time = node_wait_has_time(r);
     bool has_own_node = r->route.has_home || pin_holds(r);
     return has_own_node && !r->after.was_asked && has_time && call->node_up(call->ctx, call_node_name(r, 0));
 }
@@ -59,7 +59,7 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
     *why = r->route.count ? CALL_ABSENT : CALL_NODEDOWN;
     for (uint32_t i = r->after.was_asked ? 0 : r->hook.asked; !out && i < r->route.count; i++) {
         bool coming = false;
-        if (may_wait && *why == CALL_CONNECTING && link_wait_is_better_than(r, call_node_name(r, i)))
+        if (may_wait && *why == CALL_CONNECTING && node_wait_is_better_than(r, call_node_name(r, i)))
             continue;
         r->hook.asked = (uint8_t)(i + 1);
         if (choice_is_in_doubt(r) && !choice_allows(r, call_node_name(r, i), &coming))
@@ -490,7 +490,7 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
     r->hook.asked = 0;
     if (ask_before(r, a, &why))
         return STEP_WAITS;
-    if (why == CALL_CONNECTING && link_wait(r, AWAITS_LINK))
+    if (why == CALL_CONNECTING && node_wait_for_news(r, AWAITS_LINK))
         return STEP_AGAIN;
     return step_failed(f, hook_failure(r, why == CALL_ABSENT ? why : CALL_NODEDOWN, SLICE_NONE));
 }
@@ -629,7 +629,7 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
         r->hook.asked = 0;
         if (ask_permission(r, a, &why))
             return STEP_WAITS;
-        if (why == CALL_CONNECTING && link_wait(r, AWAITS_LINK))
+        if (why == CALL_CONNECTING && node_wait_for_news(r, AWAITS_LINK))
             return STEP_AGAIN;
         why = why == CALL_ABSENT ? why : CALL_NODEDOWN;
         return step_failed(f, callback_failure(r, "permission_callback cannot be asked", why, SLICE_NONE));
@@ -672,7 +672,7 @@ enum step hook_precheck(struct request *r, struct failure *f)
     enum call_outcome why;
     r->hook.asked = 0;
     struct buf *out = ask_begin(r, &check, 1, &why);
-    if (!out && why == CALL_CONNECTING && link_wait(r, AWAITS_LINK))
+    if (!out && why == CALL_CONNECTING && node_wait_for_news(r, AWAITS_LINK))
         return STEP_AGAIN;
     if (!out)
         return step_failed(f, precheck_failure(r, why));

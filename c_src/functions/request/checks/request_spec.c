@@ -270,13 +270,13 @@ static void extend_wait_for_specs(struct request *r)
     uint64_t timeout_us = (uint64_t)r->fc->timeout_ms * 1000;
     uint64_t waited_us = r->gw->o.timers->now_us - r->since_us;
     if (waited_us < (timeout_us && timeout_us < 2 * QUESTION_US ? timeout_us : 2 * QUESTION_US))
-        r->link_until_us = 0;
+        node_wait_reset_time(r);
 }
 
 static bool may_wait(struct request *r)
 {
     extend_wait_for_specs(r);
-    return r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return node_wait_has_time(r);
 }
 
 /* Fetches the specs for a module's first call. The checks are only an aid, so if the node does not answer, the function
@@ -400,7 +400,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     bool waits = false;
     if (m->as_of_us < r->since_us && ask(m)) {
         extend_wait_for_specs(r);
-        waits = link_wait(r, AWAITS_SPEC);
+        waits = node_wait_for_news(r, AWAITS_SPEC);
     }
     if (!waits && details.len && buf_ok(&details))
         request_keep_details(r, buf_slice(&details), &r->error);

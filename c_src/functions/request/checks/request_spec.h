@@ -12,7 +12,7 @@ enum spec_verdict {
     SPEC_FITS,
     SPEC_WRONG, /* The arguments are wrong. The failure is filled in, and the details are in the request. */
     SPEC_ASKED, /* The node has not sent the module's specs yet. gateway_links_changed() is called when it does. */
-    /* The cached spec refuses the call, and the request waits in link_wait() for the node's current spec. */
+    /* The cached spec refuses the call, and the request waits in node_wait_for_news() for the node's current spec. */
     SPEC_WAITS,
     SPEC_UNKNOWN /* There was no memory for the check. */
 };

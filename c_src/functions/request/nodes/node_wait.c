@@ -1,4 +1,7 @@
-/* node_wait.c: see node_wait.h. */
+/*
+ * node_wait.c: see node_wait.h. This file decides who waits and for how long, and serves all waiting calls.
+ * node_wait_clients.c keeps each client's calls in order.
+ */
 #include "node_wait.h"
 
 #include <stdlib.h>
@@ -35,9 +38,7 @@ struct service_queue {
     bool awaits_records;       /* whether they also wait for another worker to unlock the table of sticky values */
 };
 
-/* ---- the queue of one service ---- */
-
-static struct service_queue *find(const struct request *r)
+static struct service_queue *find_queue(const struct request *r)
 {
     list_each (q, struct service_queue, all, &r->gw->node_waits->services)
         if (slice_eq(q->service, r->fc->service))
@@ -45,7 +46,7 @@ static struct service_queue *find(const struct request *r)
     return NULL;
 }
 
-static struct service_queue *add(const struct request *r)
+static struct service_queue *add_queue(const struct request *r)
 {
     struct service_queue *q = node_timer_start(r->gw) ? calloc(1, sizeof(*q) + r->fc->service.len) : NULL;
     if (!q)
@@ -67,7 +68,7 @@ static void queue_free(struct service_queue *q)
 
 static bool has_earlier(const struct list *requests, const struct request *r)
 {
-    return !list_empty(requests) && waiter_of_link(requests->next)->ticket.arrival < r->ticket.arrival;
+    return !list_empty(requests) && waiter_of_link(requests->next)->arrival < r->arrival;
 }
 
 static void insert(struct service_queue *q, struct request *r)
@@ -75,7 +76,7 @@ static void insert(struct service_queue *q, struct request *r)
     bool is_due = has_earlier(&q->due, r);
     struct list *requests = is_due ? &q->due : &q->looked;
     struct list *next = requests;
-    while (next->prev != requests && waiter_of_link(next->prev)->ticket.arrival > r->ticket.arrival)
+    while (next->prev != requests && waiter_of_link(next->prev)->arrival > r->arrival)
         next = next->prev;
     list_append(next, &r->wait.link);
     q->newcomers += is_due;
@@ -89,8 +90,6 @@ static void make_all_due(struct service_queue *q)
     q->awaited = NULL;
     q->awaits_records = false;
 }
-
-/* ---- the nodes that a queue waits for ---- */
 
 static void add_awaited(struct service_queue *q, const struct node_list *unknown)
 {
@@ -113,8 +112,6 @@ static bool has_ended_wait(const struct gateway *gw, const struct service_queue 
     return q->awaits_records && !sticky_records_are_locked(gw->routing->sticky);
 }
 
-/* ---- waiting ---- */
-
 /* Resumes a waiting call. It first joins its client's queue, because it may have to wait again for the new node's first
  * answers, and the client's later calls must not overtake it meanwhile. */
 static void wake(struct request *r)
@@ -129,12 +126,14 @@ static void on_deadline(struct timer *t)
     wake(waiter_of_timer(t));
 }
 
-bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown, uint64_t until_us)
+/* Makes a keyed call wait for news of these unknown nodes. request.go_on resumes it, at until_us at the latest. The
+ * caller keeps its reference to the list, which may be NULL. Returns false without memory. */
+static bool queue_for_key(struct request *r, const struct node_list *unknown, uint64_t until_us)
 {
-    if (r->ticket.found_no_node)
+    if (r->node_wait.found_no_node)
         return client_queue_park(r, AWAITS_UNKNOWN_NODE, until_us);
-    struct service_queue *q = find(r);
-    q = q ? q : add(r);
+    struct service_queue *q = find_queue(r);
+    q = q ? q : add_queue(r);
     if (!q || !wait_until(r, AWAITS_UNKNOWN_NODE, NULL, until_us, on_deadline))
         return false;
     client_queue_leave(r); /* The client's calls for other nodes need not wait for this one. */
@@ -144,11 +143,12 @@ bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown,
     return true;
 }
 
-/* No event signals that the waiting period for an unknown node has run out. So a later call checks for that here, and
- * wakes the earlier calls before it goes on. */
-bool node_queue_wait_for_earlier(struct request *r)
+/* Call this when a call has found a node. If earlier waiting calls may have to go first, makes the call wait and
+ * returns true; request.go_on resumes it. No event signals that the waiting period for an unknown node has run out. So
+ * a later call checks for that here, and wakes the earlier calls before it goes on. */
+static bool wait_for_earlier(struct request *r)
 {
-    struct service_queue *q = find(r);
+    struct service_queue *q = find_queue(r);
     if (q && has_earlier(&q->looked, r) && has_ended_wait(r->gw, q))
         make_all_due(q);
     if (!q || !has_earlier(&q->due, r))
@@ -159,7 +159,7 @@ bool node_queue_wait_for_earlier(struct request *r)
     return true;
 }
 
-/* ---- serving ---- */
+/* ---- serving the queues ---- */
 
 /* Wakes a batch of keyed calls, and returns whether more are due. The batch grows by the number of newly arrived calls,
  * so that the queue shrinks however fast calls arrive. */
@@ -228,7 +228,9 @@ static void on_timer(struct timer *t)
     serve(gw);
 }
 
-void node_queues_note_event(struct gateway *gw)
+/* Call this when nodes, connections or offers have changed. The first waiting calls look for a node again before this
+ * returns. */
+static void note_event(struct gateway *gw)
 {
     if (!node_timer_runs(gw))
         return;
@@ -246,10 +248,10 @@ void gateway_begin_stop(struct gateway *gw, uint64_t boot_us)
     all->boot_stop_us = gw->o.timers->now_us + boot_us;
     all->lost_at_stop = gw->o.metrics->value[METRIC_REQUESTS_ACKNOWLEDGED_LOST];
     client_queues_limit_waits(gw, all->stop_us);
-    node_queues_note_event(gw);
+    note_event(gw);
 }
 
-void node_queues_report_stop(const struct gateway *gw)
+void node_wait_report_stop(const struct gateway *gw)
 {
     const struct node_waits *all = gw->node_waits;
     uint64_t lost = gw->o.metrics->value[METRIC_REQUESTS_ACKNOWLEDGED_LOST] - all->lost_at_stop;
@@ -261,11 +263,11 @@ void node_queues_report_stop(const struct gateway *gw)
                     "stop the gateway only while the service has a node");
 }
 
-/* ---- waiting for the node of a key ---- */
+/* ---- NODE_WAIT_KEY ---- */
 
 enum { ACKNOWLEDGED_WAIT_MS = 30000 };
 
-uint64_t nodes_deadline_us(const struct request *r)
+uint64_t node_wait_deadline_us(const struct request *r)
 {
     uint64_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
     if (r->route.search.deadline_us)
@@ -305,65 +307,70 @@ static struct failure refusal_for(const struct request *r, const struct node_lis
 
 /* An acknowledged call is never refused here. A node stays unknown for only a few seconds, so the call simply looks
  * again afterwards. */
-bool keyed_wait(struct request *r, struct failure *refusal)
+bool node_wait_for_key(struct request *r, struct failure *refusal)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
     struct node_list *awaited = awaited_nodes(r);
-    route_limit_wait(&r->route, nodes_deadline_us(r));
+    route_limit_wait(&r->route, node_wait_deadline_us(r));
     uint64_t until_us = request_is_promised(r) ? now_us + UNKNOWN_US : r->route.search.deadline_us;
     /* Restart the search: the nodes functions' answers may be outdated after the wait. */
     route_look_at(&r->route, 0, 0);
     /* Allow a fresh wait for a link, because the new node is first asked whether it has the module. */
-    r->link_until_us = 0;
-    bool waits = now_us < until_us && node_queue_wait_for_key(r, awaited, until_us);
+    node_wait_reset_time(r);
+    bool waits = now_us < until_us && queue_for_key(r, awaited, until_us);
     if (!waits)
         *refusal = refusal_for(r, awaited);
     node_list_unref(awaited);
     return waits;
 }
 
-/* ---- waiting for news ---- */
+/* ---- NODE_WAIT_NEWS ---- */
 
-enum { LINK_WAIT_US = 2 * 1000 * 1000 };
+enum { NEWS_US = 2 * 1000 * 1000 };
 
-static void go_on(struct request *r)
+static void resume_after_news(struct request *r)
 {
-    if (request_is(r, REQUEST_CHECKING)) /* for its hook or callback */
+    if (request_is(r, REQUEST_CHECKING)) /* Its hook or callback is about to run. */
         route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
     wait_resume(r);
 }
 
-static void on_waited(struct timer *t)
+static void on_no_news(struct timer *t)
 {
-    go_on(waiter_of_timer(t));
+    resume_after_news(waiter_of_timer(t));
 }
 
-/* The node of a key has as long for its first words as for its link. No request waits for a link beyond the deadline
+/* A key's node has as long for its first answers as for its link. No request waits for a link beyond the deadline
  * that other waits for its route have set (E-170). */
-static uint64_t end_of_wait_us(const struct request *r)
+static uint64_t end_of_news_us(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     uint64_t now = r->gw->o.timers->now_us, deadline_us = r->route.search.deadline_us;
     if (r->route.count > 0 && call->node_up(call->ctx, route_node(&r->route, r->fc, 0)))
-        return now + (r->route.has_home ? UNKNOWN_US : LINK_WAIT_US);
+        return now + (r->route.has_home ? UNKNOWN_US : NEWS_US);
     bool has_deadline = deadline_us && !request_is_promised(r);
-    return has_deadline && deadline_us < now + LINK_WAIT_US ? deadline_us : now + LINK_WAIT_US;
+    return has_deadline && deadline_us < now + NEWS_US ? deadline_us : now + NEWS_US;
 }
 
-bool link_wait(struct request *r, enum awaited what)
+bool node_wait_for_news(struct request *r, enum awaited what)
 {
     struct gateway *gw = r->gw;
     uint64_t now = gw->o.timers->now_us;
-    if (r->link_until_us == 0)
-        r->link_until_us = end_of_wait_us(r);
-    return now < r->link_until_us && wait_until(r, what, &gw->node_waits->for_news, r->link_until_us, on_waited);
+    if (r->node_wait.news_until_us == 0)
+        r->node_wait.news_until_us = end_of_news_us(r);
+    return now < r->node_wait.news_until_us &&
+           wait_until(r, what, &gw->node_waits->for_news, r->node_wait.news_until_us, on_no_news);
 }
 
-bool link_wait_is_better_than(const struct request *r, struct slice node)
+bool node_wait_is_better_than(const struct request *r, struct slice node)
 {
     const struct call_ops *call = &r->gw->o.call;
-    bool has_time = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
-    return has_time && !call->node_up(call->ctx, node);
+    return node_wait_has_time(r) && !call->node_up(call->ctx, node);
+}
+
+bool node_wait_for_list(struct request *r, struct list *waiters, uint64_t until_us)
+{
+    return wait_until(r, AWAITS_NODES_FUNCTION, waiters, until_us, wait_resume_by_timer);
 }
 
 bool gateway_may_fall_back_on(const struct gateway *gw, struct slice node)
@@ -375,24 +382,23 @@ bool gateway_may_fall_back_on(const struct gateway *gw, struct slice node)
     return false;
 }
 
-/* Each asks its nodes again, and waits again, is called or answered. */
+/* Each woken call looks at its nodes again, and is then sent, answered, or waits again. */
 void gateway_links_changed(struct gateway *gw)
 {
     struct list go, *it;
     list_init(&go);
     list_append_all(&go, &gw->node_waits->for_news);
     while ((it = list_pop(&go)))
-        go_on(waiter_of_link(it));
-    node_queues_note_event(gw);
+        resume_after_news(waiter_of_link(it));
+    note_event(gw);
 }
 
 bool gateway_awaits_link(const struct request_list *waiting)
 {
     if (list_empty(&waiting->head))
         return false;
-    enum awaited what = container_of(waiting->head.next, struct request, in_channel)->wait.what;
-    return what == AWAITS_NODES_FUNCTION || what == AWAITS_UNKNOWN_NODE || what == AWAITS_LINK ||
-           what == AWAITS_OFFER || what == AWAITS_SPEC;
+    const enum node_wait_state state = node_wait_state(container_of(waiting->head.next, struct request, in_channel));
+    return state == NODE_WAIT_NEWS || state == NODE_WAIT_KEY;
 }
 
 static void on_new_offers(struct timer *t)
@@ -416,21 +422,21 @@ bool node_wait_is_stopping(const struct gateway *gw)
     return gw->node_waits->stop_us != 0;
 }
 
-/* ---- acknowledged calls ---- */
+/* ---- NODE_WAIT_OUTAGE and NODE_WAIT_ROOM ---- */
 
-enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000, RESET_US = 2000000 };
+enum { OUTAGE_US = 30000000, NEW_NODE_US = 60000000, RESET_US = 2000000 };
 
-const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
-                                               .ending = ENDING_REFUSED,
-                                               .what = "earlier calls of its client go first",
-                                               .words = "they wait for a node that boots, or still catch up"};
+const struct failure node_wait_backlog_first = {.kind = FAILURE_NODE_LOST,
+                                                .ending = ENDING_REFUSED,
+                                                .what = "earlier calls of its client go first",
+                                                .words = "they wait for a node that boots, or still catch up"};
 
-const struct failure nodeless_no_node = {.kind = FAILURE_NODE_LOST,
-                                         .ending = ENDING_REFUSED,
-                                         .what = "no service node took the call",
-                                         .words = "its nodes are away, or do not answer"};
+const struct failure node_wait_no_node = {.kind = FAILURE_NODE_LOST,
+                                          .ending = ENDING_REFUSED,
+                                          .what = "no service node took the call",
+                                          .words = "its nodes are away, or do not answer"};
 
-bool nodeless_has_become_stream(const struct request *r)
+bool node_wait_has_become_stream(const struct request *r)
 {
     struct fun_config *fc = NULL;
     struct slice version = r->is_latest ? SLICE_NONE : r->fc->version;
@@ -439,8 +445,6 @@ bool nodeless_has_become_stream(const struct request *r)
            fc->response_type == RESPONSE_STREAM;
 }
 
-/* ---- the wait ---- */
-
 /* Returns whether there is enough capacity to let the call wait. Calls for a dead service must not use up what healthy
  * services need. A call that was queued before already has its share. */
 static bool has_room_to_wait(const struct request *r)
@@ -448,11 +452,11 @@ static bool has_room_to_wait(const struct request *r)
     return r->tries.was_queued || share_is_ample(r);
 }
 
-static uint64_t deadline_us(const struct request *r, enum awaited what)
+static uint64_t end_of_outage_us(const struct request *r, enum awaited what)
 {
     const struct node_waits *all = r->gw->node_waits;
     uint64_t stop_us = what == AWAITS_BOOT ? all->boot_stop_us : all->stop_us;
-    return stop_us && stop_us < r->tries.nodeless_until_us ? stop_us : r->tries.nodeless_until_us;
+    return stop_us && stop_us < r->node_wait.outage_until_us ? stop_us : r->node_wait.outage_until_us;
 }
 
 /* Makes an acknowledged call wait for a node. Its first wait is logged, and starts its 30 s. Returns false once that
@@ -460,13 +464,13 @@ static uint64_t deadline_us(const struct request *r, enum awaited what)
 static bool park(struct request *r, enum awaited what, const char *words)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
-    if (!r->tries.nodeless_until_us) {
-        r->tries.nodeless_until_us = now_us + NODELESS_US;
+    if (!r->node_wait.outage_until_us) {
+        r->node_wait.outage_until_us = now_us + OUTAGE_US;
         request_log(r, &(struct failure){.what = "an acknowledged call waits for a node", .words = words}, NULL);
     }
-    if (now_us >= deadline_us(r, what) || !client_queue_park(r, what, deadline_us(r, what)))
+    if (now_us >= end_of_outage_us(r, what) || !client_queue_park(r, what, end_of_outage_us(r, what)))
         return false;
-    r->link_until_us = 0;
+    node_wait_reset_time(r);
     return true;
 }
 
@@ -478,17 +482,17 @@ static bool may_begin_wait(const struct request *r)
     return !is_told_at_once && has_room_to_wait(r) && r->tries.this_round.lacking == 0;
 }
 
-bool nodeless_wait(struct request *r)
+bool node_wait_for_any(struct request *r)
 {
     const struct round_state *round = &r->tries.this_round;
-    bool can_be_sent_later = request_is_promised(r) && !r->has_dropped_args && !nodeless_has_become_stream(r);
+    bool can_be_sent_later = request_is_promised(r) && !r->has_dropped_args && !node_wait_has_become_stream(r);
     bool has_reached_node = round->has_run || round->is_crowded;
-    if (!can_be_sent_later || has_reached_node || (!r->tries.nodeless_until_us && !may_begin_wait(r)))
+    if (!can_be_sent_later || has_reached_node || (!r->node_wait.outage_until_us && !may_begin_wait(r)))
         return false;
     return park(r, AWAITS_ANY_NODE, "none of its nodes is in service; it is dropped after 30 s");
 }
 
-struct slice nodeless_usable_node(const struct request *r)
+struct slice node_wait_usable_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_coming = false;
@@ -502,19 +506,33 @@ struct slice nodeless_usable_node(const struct request *r)
 
 static bool has_usable_node(const struct request *r)
 {
-    return nodeless_usable_node(r).len > 0;
+    return node_wait_usable_node(r).len > 0;
 }
 
-void nodeless_note_link_wait(struct request *r)
+bool node_wait_for_room(struct request *r)
 {
-    if (request_is_promised(r) && !has_usable_node(r))
-        (void)client_queue_join(r);
+    static const struct failure waits = {.what = "an acknowledged call waits for its node",
+                                         .words = "the node is connected, but takes no call"};
+    if (!round_lacks_room(r) || r->has_dropped_args)
+        return false;
+    uint64_t patient_until_us = r->since_us + (uint64_t)r->gw->o.set.queue_timeout_ms * 1000;
+    bool is_patient = request_is_promised(r) && call_has_round_left(r) && r->gw->o.timers->now_us < patient_until_us;
+    enum liveness listener = is_patient ? LIVENESS_UNKNOWN : request_listener(r);
+    if (listener == LIVENESS_SHOWN)
+        return false;
+    if (listener == LIVENESS_UNKNOWN)
+        request_log(r, &waits, NULL);
+    return wait_at_most(r, AWAITS_ROOM, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer);
 }
 
-void nodeless_note_late_link(struct request *r)
+void node_wait_hold_later_calls(struct request *r)
 {
-    if (request_is_promised(r))
+    if (!request_is_promised(r))
+        return;
+    if (node_wait_state(r) == NODE_WAIT_ROOM)
         (void)client_queue_join_to_catch_up(r);
+    else if (!has_usable_node(r))
+        (void)client_queue_join(r);
 }
 
 /* ---- nodes that boot ---- */
@@ -533,7 +551,7 @@ static bool has_met_outage(const struct request *r, struct slice node)
     int64_t age_us = clock_wall_us() - (int64_t)call_node_state(&r->gw->o.call, node).started_us;
     bool has_outlived_link = now_us < closed_us + RESET_US && age_us > (int64_t)(now_us - closed_us);
     bool has_restarted = age_us < NEW_NODE_US && !has_outlived_link;
-    bool has_waited_long = r->ticket.found_no_node && now_us >= r->since_us + RESET_US;
+    bool has_waited_long = r->node_wait.found_no_node && now_us >= r->since_us + RESET_US;
     return has_restarted || has_waited_long;
 }
 
@@ -544,28 +562,28 @@ static bool wait_for_boot(struct request *r, struct slice node)
 {
     const struct node_state state = call_node_state(&r->gw->o.call, node);
     bool has_told_status = state.is_known || state.rank == NODE_RANK_BOOTING;
-    if (!has_told_status && link_wait(r, AWAITS_LINK)) {
+    if (!has_told_status && node_wait_for_news(r, AWAITS_LINK)) {
         (void)client_queue_join(r);
         return true;
     }
-    bool may_wait = r->tries.nodeless_until_us || has_room_to_wait(r) || client_queue_has_backlog(r);
+    bool may_wait = r->node_wait.outage_until_us || has_room_to_wait(r) || client_queue_has_backlog(r);
     return may_wait && park(r, AWAITS_BOOT, "its node still boots; after 30 s it is sent all the same");
 }
 
-bool nodeless_lacks_room(const struct request *r)
+bool node_wait_lacks_room(const struct request *r)
 {
     return node_timer_runs(r->gw) && client_queue_has_backlog(r) && !share_is_ample(r) && r->route.count > 0 &&
            boots(r, call_node_name(r, 0));
 }
 
-bool nodeless_would_wait(const struct request *r)
+bool node_wait_is_ahead(const struct request *r)
 {
     return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
 }
 
-struct slice nodeless_ready_node(const struct request *r)
+struct slice node_wait_ready_node(const struct request *r)
 {
-    const struct slice node = nodeless_usable_node(r);
+    const struct slice node = node_wait_usable_node(r);
     return node.len && !boots(r, node) ? node : SLICE_NONE;
 }
 
@@ -576,7 +594,7 @@ static bool may_take_calls(const struct request *r, struct slice node)
     return (is_up || call_node_state(call, node).is_connected) && breaker_allows(r->gw->breakers, node);
 }
 
-bool nodeless_has_coming_node(const struct request *r)
+bool node_wait_has_coming_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_coming = false;
@@ -591,7 +609,7 @@ bool nodeless_has_coming_node(const struct request *r)
 }
 
 /* A caller by HTTP or MCP hears the refusal in place of the acknowledgement anyway. */
-bool nodeless_would_fail(const struct request *r)
+bool node_wait_would_fail(const struct request *r)
 {
     bool would_be_told = r->fc->response_type == RESPONSE_ASYNC && !line_of(r) && !r->waiting->withholds_ack;
     if (!would_be_told || r->fc->is_native || call_has_round_left(r))
@@ -626,7 +644,7 @@ static bool is_fire_and_forget(const struct request *r)
 }
 
 /* The candidates are sorted by rank, so if this node is booting, the call has no better one. */
-static enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
+static enum clearance clear_slowly(struct request *r, struct slice node)
 {
     bool is_past_waiting = request_is_promised(r) ? r->tries.this_round.has_run : r->tries.may_have_run;
     enum call_outcome why = CALL_RETURN;
@@ -640,18 +658,20 @@ static enum clearance nodeless_clear_slowly(struct request *r, struct slice node
         if (!is_fire_and_forget(r) && client_queue_has_backlog(r))
             return CLEARANCE_REFUSED;
     }
-    if (request_is_promised(r) && r->ticket.queue)
+    if (request_is_promised(r) && r->node_wait.queue)
         client_queue_set_catches_up(r, has_met_outage(r, node));
     bool would_be_sent = node_timer_runs(r->gw) && call_node_rank(&r->gw->o.call, node) != NODE_RANK_AWAY &&
                          node_exports_may_call(r->gw->exports, node, r->fc->mfa.module, &why);
-    return would_be_sent && node_queue_wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;
+    return would_be_sent && wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;
 }
 
-enum clearance nodeless_clear(struct request *r, struct slice node)
+enum clearance node_wait_clear(struct request *r, struct slice node)
 {
     bool may_wait = r->progress.is_acknowledged || node_timer_runs(r->gw);
-    return may_wait ? nodeless_clear_slowly(r, node) : CLEARANCE_GIVEN;
+    return may_wait ? clear_slowly(r, node) : CLEARANCE_GIVEN;
 }
+
+/* ---- start and end ---- */
 
 bool node_waits_init(struct gateway *gw)
 {

@@ -1,6 +1,11 @@
 /*
- * node_wait_clients.c: see request_client_queue.h. A queue is served in passes, in which a cursor moves from the
- * oldest call to the newest. The call at the cursor is in one of three states:
+ * node_wait_clients.c: keeps one client's calls to one service in order, once one of them has had to wait for a node
+ * (E-174, E-175). A client is the user, or the connection if there is no user. Calls that are sent together run
+ * concurrently on the node. So acknowledged calls that have waited through an outage "catch up": each is sent only when
+ * the previous one has ended.
+ *
+ * A queue is served in passes, in which a cursor moves from the oldest call to the newest. The call at the cursor is in
+ * one of three states:
  *
  *   parked  It has found no node. The pass wakes it; if it still finds none, the cursor moves on.
  *   held    It has found a node, and waits for earlier calls. The pass wakes it.
@@ -32,10 +37,10 @@ struct client_key {
 struct client_queue {
     struct client_key key;
     struct gateway *gw;
-    struct list calls;   /* the queued requests, linked by ticket.link, in the order of arrival */
+    struct list calls;   /* the queued requests, linked by node_wait.link, in the order of arrival */
     struct list *cursor; /* the call that the current pass has reached; &calls between two passes */
     struct list due;     /* entry in node_waits.due_clients */
-    uint32_t backlog;    /* how many of the calls have ticket.found_no_node set */
+    uint32_t backlog;    /* how many of the calls have node_wait.found_no_node set */
     uint64_t until_us;   /* until when later calls wait for active ones; 0: no call has had to wait yet */
     uint64_t began_us;   /* when catching up began */
     uint32_t length; /* how many acknowledged calls were queued when the period began; 0: the period is not extended */
@@ -48,7 +53,7 @@ struct client_queue {
 
 static struct request *call_at(const struct list *link)
 {
-    return container_of(link, struct request, ticket.link);
+    return container_of(link, struct request, node_wait.link);
 }
 
 static uint64_t now_us(const struct client_queue *q)
@@ -77,8 +82,8 @@ static struct client_queue *find(const struct request *r)
 {
     const struct map *clients = &r->gw->node_waits->clients;
     struct client_key key;
-    if (r->ticket.queue || clients->count == 0)
-        return r->ticket.queue;
+    if (r->node_wait.queue || clients->count == 0)
+        return r->node_wait.queue;
     return read_key(r, &key) ? map_get(clients, slice_make(&key, sizeof(key))) : NULL;
 }
 
@@ -119,13 +124,13 @@ void client_queues_fini(struct gateway *gw)
  * cursor. */
 static void rewind_to(struct client_queue *q, struct request *r)
 {
-    if (q->cursor == &q->calls || r->ticket.arrival < call_at(q->cursor)->ticket.arrival)
-        q->cursor = &r->ticket.link;
+    if (q->cursor == &q->calls || r->arrival < call_at(q->cursor)->arrival)
+        q->cursor = &r->node_wait.link;
 }
 
 static void move_cursor_past(struct client_queue *q, const struct request *r)
 {
-    if (q->cursor != &r->ticket.link)
+    if (q->cursor != &r->node_wait.link)
         return;
     q->cursor = q->cursor->next;
     make_due(q);
@@ -133,14 +138,14 @@ static void move_cursor_past(struct client_queue *q, const struct request *r)
 
 static void enter(struct client_queue *q, struct request *r)
 {
-    if (!r->ticket.queue) {
+    if (!r->node_wait.queue) {
         struct list *next = &q->calls;
-        while (next->prev != &q->calls && call_at(next->prev)->ticket.arrival > r->ticket.arrival)
+        while (next->prev != &q->calls && call_at(next->prev)->arrival > r->arrival)
             next = next->prev;
-        list_append(next, &r->ticket.link);
+        list_append(next, &r->node_wait.link);
     }
-    r->ticket.queue = q;
-    r->ticket.has_had_turn = false;
+    r->node_wait.queue = q;
+    r->node_wait.has_had_turn = false;
     rewind_to(q, r);
 }
 
@@ -155,9 +160,9 @@ bool client_queue_join(struct request *r)
 
 void client_queue_set_catches_up(struct request *r, bool must_catch_up)
 {
-    r->ticket.queue->backlog -= r->ticket.found_no_node;
-    r->ticket.queue->backlog += must_catch_up;
-    r->ticket.found_no_node = must_catch_up;
+    r->node_wait.queue->backlog -= r->node_wait.found_no_node;
+    r->node_wait.queue->backlog += must_catch_up;
+    r->node_wait.found_no_node = must_catch_up;
 }
 
 bool client_queue_join_to_catch_up(struct request *r)
@@ -170,28 +175,28 @@ bool client_queue_join_to_catch_up(struct request *r)
 
 void client_queue_leave(struct request *r)
 {
-    struct client_queue *q = r->ticket.queue;
+    struct client_queue *q = r->node_wait.queue;
     if (!q)
         return;
     move_cursor_past(q, r);
-    list_remove(&r->ticket.link);
-    q->backlog -= r->ticket.found_no_node;
-    r->ticket.found_no_node = false;
-    r->ticket.queue = NULL;
+    list_remove(&r->node_wait.link);
+    q->backlog -= r->node_wait.found_no_node;
+    r->node_wait.found_no_node = false;
+    r->node_wait.queue = NULL;
 }
 
-void client_queue_note_end(struct request *r)
+void node_wait_note_end(struct request *r)
 {
     client_queue_leave(r);
-    if (r->ticket.races_in)
-        r->ticket.races_in->racing--;
-    r->ticket.races_in = NULL;
+    if (r->node_wait.races_in)
+        r->node_wait.races_in->racing--;
+    r->node_wait.races_in = NULL;
 }
 
 static void on_deadline(struct timer *t)
 {
     struct request *r = waiter_of_timer(t);
-    rewind_to(r->ticket.queue, r);
+    rewind_to(r->node_wait.queue, r);
     wait_resume(r);
 }
 
@@ -199,7 +204,7 @@ bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
 {
     if (!client_queue_join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
         return false;
-    move_cursor_past(r->ticket.queue, r);
+    move_cursor_past(r->node_wait.queue, r);
     return true;
 }
 
@@ -207,22 +212,20 @@ bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
 
 static bool is_parked(const struct request *r)
 {
-    return request_awaits(r, AWAITS_ANY_NODE) || request_awaits(r, AWAITS_BOOT) ||
-           request_awaits(r, AWAITS_UNKNOWN_NODE);
+    return node_wait_state(r) == NODE_WAIT_OUTAGE || node_wait_state(r) == NODE_WAIT_KEY;
 }
 
 /* Returns whether the call waits for earlier calls of its client. A call with the same kind of wait that is in a list
- * waits in its service's queue instead (request_node_queue.c), and is woken from there. */
+ * waits in its service's queue instead (node_wait.c), and is woken from there. */
 static bool is_held(const struct request *r)
 {
-    return request_awaits(r, AWAITS_EARLIER_CALLS) && !list_linked(&r->wait.link);
+    return node_wait_state(r) == NODE_WAIT_TURN && !list_linked(&r->wait.link);
 }
 
 static bool is_about_to_be_sent(const struct request *r)
 {
     bool is_checked = request_is(r, REQUEST_CHECKING) && request_awaits(r, AWAITS_ANSWER);
-    return is_checked || request_awaits(r, AWAITS_NODES_FUNCTION) || request_awaits(r, AWAITS_LINK) ||
-           request_awaits(r, AWAITS_OFFER) || request_awaits(r, AWAITS_SPEC) || request_awaits(r, AWAITS_EARLIER_CALLS);
+    return is_checked || node_wait_state(r) == NODE_WAIT_NEWS || node_wait_state(r) == NODE_WAIT_TURN;
 }
 
 static bool is_time_over(const struct client_queue *q)
@@ -236,7 +239,7 @@ static bool is_time_over(const struct client_queue *q)
  * two would race. */
 static bool catches_up(const struct client_queue *q, const struct request *r)
 {
-    return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up);
+    return request_is_promised(r) && (r->node_wait.found_no_node || q->is_catching_up);
 }
 
 /* Returns whether the call runs while the client's later calls wait, because calls that start together race on the
@@ -258,7 +261,7 @@ static void note_race(struct client_queue *q, struct request *r)
                     "service=%s hint=\"%s\"", log_text(r->fc->service),
                     "where the last write must win, put a version in the arguments");
     q->raced_us = now_us(q);
-    r->ticket.races_in = q;
+    r->node_wait.races_in = q;
 }
 
 /* Takes the call out of the queue, so that later calls stop waiting for it. It then counts as racing with them, unless
@@ -266,10 +269,10 @@ static void note_race(struct client_queue *q, struct request *r)
 static void end_turn(struct client_queue *q, struct request *r)
 {
     bool has_run_for_long = r->tries.is_running && now_us(q) >= r->tries.called_us + PERIOD_US;
-    if (catches_up(q, r) && !has_run_for_long && !r->ticket.races_in)
+    if (catches_up(q, r) && !has_run_for_long && !r->node_wait.races_in)
         note_race(q, r);
     client_queue_leave(r);
-    r->ticket.has_had_turn = true;
+    r->node_wait.has_had_turn = true;
 }
 
 /* ---- the time for catching up ---- */
@@ -277,7 +280,7 @@ static void end_turn(struct client_queue *q, struct request *r)
 static uint32_t count_acknowledged(const struct client_queue *q)
 {
     uint32_t count = 0;
-    list_each (r, const struct request, ticket.link, &q->calls)
+    list_each (r, const struct request, node_wait.link, &q->calls)
         count += request_is_promised(r);
     return count;
 }
@@ -305,12 +308,12 @@ static void check_progress(struct client_queue *q)
 static void on_held_too_long(struct timer *t)
 {
     struct request *r = waiter_of_timer(t);
-    struct client_queue *q = r->ticket.queue;
+    struct client_queue *q = r->node_wait.queue;
     check_progress(q);
     make_due(q);
     if (!q->is_catching_up || is_time_over(q) || request_is_promised(r))
         return;
-    r->ticket.has_waited_in_vain = true;
+    r->node_wait.has_waited_in_vain = true;
     wait_resume(r);
 }
 
@@ -318,7 +321,7 @@ static void on_held_too_long(struct timer *t)
 
 static bool has_earlier(const struct client_queue *q, const struct request *r)
 {
-    return q && !list_empty(&q->calls) && call_at(q->calls.next)->ticket.arrival < r->ticket.arrival;
+    return q && !list_empty(&q->calls) && call_at(q->calls.next)->arrival < r->arrival;
 }
 
 bool client_queue_has_backlog(const struct request *r)
@@ -338,23 +341,23 @@ static bool is_read_only(const struct request *r)
 static bool passes_backlog(const struct client_queue *q, const struct request *r)
 {
     bool has_backlog = q->backlog > 0 || q->is_catching_up;
-    return has_backlog && !r->ticket.found_no_node && is_read_only(r);
+    return has_backlog && !r->node_wait.found_no_node && is_read_only(r);
 }
 
 bool client_queue_would_overtake(const struct request *r)
 {
     const struct client_queue *q = find(r);
     bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + CATCH_UP_MAX_US;
-    return (r->ticket.has_waited_in_vain || has_racing_calls) && !is_read_only(r);
+    return (r->node_wait.has_waited_in_vain || has_racing_calls) && !is_read_only(r);
 }
 
 bool client_queue_wait_for_earlier(struct request *r)
 {
-    struct client_queue *q = r->ticket.has_had_turn ? NULL : find(r);
-    if (!has_earlier(q, r) || passes_backlog(q, r) || (q->cursor == &r->ticket.link && q->has_looked_again))
+    struct client_queue *q = r->node_wait.has_had_turn ? NULL : find(r);
+    if (!has_earlier(q, r) || passes_backlog(q, r) || (q->cursor == &r->node_wait.link && q->has_looked_again))
         return false;
     enter(q, r);
-    if (q->cursor == &r->ticket.link) {
+    if (q->cursor == &r->node_wait.link) {
         q->cursor = q->calls.next;
         q->has_looked_again = true;
     }
@@ -366,10 +369,10 @@ bool client_queue_wait_for_earlier(struct request *r)
     return true;
 }
 
-void client_queue_note_sent(struct request *r)
+void node_wait_note_sent(struct request *r)
 {
-    struct client_queue *q = r->ticket.queue;
-    if (!q->is_catching_up && r->ticket.found_no_node) {
+    struct client_queue *q = r->node_wait.queue;
+    if (!q->is_catching_up && r->node_wait.found_no_node) {
         q->is_catching_up = true;
         q->began_us = now_us(q);
         begin_period(q);
@@ -438,7 +441,7 @@ void client_queues_limit_waits(struct gateway *gw, uint64_t until_us)
 {
     const struct client_queue *q;
     for (size_t pos = 0; (q = map_next(&gw->node_waits->clients, &pos, NULL)) != NULL;)
-        list_each (r, struct request, ticket.link, &q->calls)
+        list_each (r, struct request, node_wait.link, &q->calls)
             if (is_parked(r) && r->wait.timer.deadline_us > until_us)
                 wait_move_timer(r, until_us - now_us(q));
 }

@@ -1,4 +1,7 @@
-/* node_wait_internal.h: the one timer that serves the calls which wait for a node (E-174). */
+/*
+ * node_wait_internal.h: what node_wait.c and node_wait_clients.c share: their state, the one timer that serves the
+ * queues (E-174), and the queues of the clients.
+ */
 #ifndef BEAMGATE_NODE_WAIT_INTERNAL_H
 #define BEAMGATE_NODE_WAIT_INTERNAL_H
 

@@ -158,7 +158,7 @@ static struct route_decision ask_and_decide(struct request *r, const struct node
                                 .now_us = gw->o.timers->now_us};
     for (;;) {
         facts.search = r->route.search;
-        facts.search.deadline_us = nodes_deadline_us(r);
+        facts.search.deadline_us = node_wait_deadline_us(r);
         struct route_decision d = route_decide(&facts);
         if (d.verdict != ROUTE_ASK)
             return d;
@@ -181,8 +181,8 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
     if (d.verdict == ROUTE_CALL)
         return STEP_NEXT;
     const struct nodes_state state = state_of(gw, sources, d.release);
-    route_limit_wait(&r->route, nodes_deadline_us(r));
-    if (d.verdict == ROUTE_REFUSE && is_connecting && link_wait(r, AWAITS_LINK))
+    route_limit_wait(&r->route, node_wait_deadline_us(r));
+    if (d.verdict == ROUTE_REFUSE && is_connecting && node_wait_for_news(r, AWAITS_LINK))
         return STEP_AGAIN;
     if (d.verdict == ROUTE_REFUSE) {
         *f = why_no_nodes(r, &state);
@@ -191,8 +191,7 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
         return STEP_FAILED;
     }
     route_set_nodes(&r->route, NULL);
-    bool waits = wait_until(r, AWAITS_NODES_FUNCTION, state.waiters, d.until_us, wait_resume_by_timer);
-    return waits ? STEP_AGAIN : step_failed(f, no_memory);
+    return node_wait_for_list(r, state.waiters, d.until_us) ? STEP_AGAIN : step_failed(f, no_memory);
 }
 
 static enum step ask_own(struct request *r, enum route_need need, struct failure *f)
