@@ -64,6 +64,8 @@ static void bytes_go_to_those_who_can_read_them(void **state)
     expect_text(&r, one, "{\"ref\":\"1\",\"event\":\"phx_reply\",\"payload\":" OK_REPLY ",\"topic\":\"room:a\"}");
     assert_int_equal(topics_broadcast(edge_topics(r.edge), SLICE_LIT("room:a"), SLICE_LIT("msg"), SLICE_LIT("\1\2\377"), true), BG_OK);
     expect_frame(&r, two, 0x82, "\2\6\3room:amsg\1\2\377", 15);
+    expect_text(&r, one,
+                "{\"ref\":\"1\",\"event\":\"phx_error\",\"payload\":{\"reason\":\"channel_crash\"},\"topic\":\"room:a\"}");
     expect_heartbeat(&r, one, true);
     close(two);
     close(one);
