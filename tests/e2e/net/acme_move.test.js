@@ -218,12 +218,16 @@ describe("a live site", { skip }, () => {
     assert.equal((await site.name(NEW)).next_attempt, automatic);
     await visits.see(visits.serials.size + 1);
     await switchTo(RELEASE.program);
-    await visits.see(visits.serials.size + 1);
 
+    // The name must work before its automatic attempt. After a fifth failure, the hourly limit holds back any retry.
     await switchTo(BINARY);
     await setDns(NEW, true);
     await site.ctl("certificates", "--retry");
     await eventually(() => pebble.visit(NEW), "the new name's certificate", RENEWAL_MS);
+
+    await switchTo(RELEASE.program);
+    await visits.see(visits.serials.size + 1);
+    await switchTo(BINARY);
     await visits.finish();
     assert.doesNotMatch(site.log(), /damaged|cannot be read/);
   });
