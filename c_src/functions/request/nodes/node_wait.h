@@ -11,7 +11,7 @@
  *   |       v                                                                     |
  *   +--> offer the call to a node                                                 |
  *   |       |-- the node boots, and the call is acknowledged ----------> OUTAGE --+
- *   |       |-- earlier calls have waited, and must go first ----------> TURN ----+
+ *   |       |-- earlier calls have waited, and must go first ----------> BEHIND --+
  *   |       |-- the node takes the call: it is sent                               |
  *   |       v                                                                     |
  *   |    no node has taken it                                                     |
@@ -27,8 +27,11 @@
  *   NEWS     the awaited list, or news of any node      after 2 s in all; for a list, at node_wait_deadline_us()
  *   KEY      a change of the nodes, or every 250 ms     at node_wait_deadline_us(); an acknowledged call waits on
  *   OUTAGE   a change of the nodes, or every 250 ms     after 30 s in all, and sooner in a stop
- *   TURN     the sending or the end of earlier calls    after 5 s, unless the call is acknowledged
+ *   BEHIND   the sending or the end of earlier calls    after 5 s, unless the call is acknowledged
  *   ROOM     a pause of 250 ms                          when its client would hear a refusal
+ *
+ * NEWS lasts up to 5 s if the node of the call's key is connected, but has not answered yet. A call is acknowledged
+ * when its client has been told that it was accepted, as async and none calls and streams are before they run.
  *
  * A state has one or more reasons (enum awaited), which the log and the metrics name.
  */
@@ -43,7 +46,7 @@ enum node_wait_state {
     NODE_WAIT_NEWS,
     NODE_WAIT_KEY,
     NODE_WAIT_OUTAGE,
-    NODE_WAIT_TURN,
+    NODE_WAIT_BEHIND,
     NODE_WAIT_ROOM
 };
 
@@ -53,7 +56,7 @@ static inline enum node_wait_state node_wait_state(const struct request *r)
         [AWAITS_NODES_FUNCTION] = NODE_WAIT_NEWS, [AWAITS_OFFER] = NODE_WAIT_NEWS,
         [AWAITS_LINK] = NODE_WAIT_NEWS,           [AWAITS_SPEC] = NODE_WAIT_NEWS,
         [AWAITS_UNKNOWN_NODE] = NODE_WAIT_KEY,    [AWAITS_ANY_NODE] = NODE_WAIT_OUTAGE,
-        [AWAITS_BOOT] = NODE_WAIT_OUTAGE,         [AWAITS_EARLIER_CALLS] = NODE_WAIT_TURN,
+        [AWAITS_BOOT] = NODE_WAIT_OUTAGE,         [AWAITS_EARLIER_CALLS] = NODE_WAIT_BEHIND,
         [AWAITS_ROOM] = NODE_WAIT_ROOM,
     };
     return of_reason[r->wait.what];
@@ -88,8 +91,8 @@ enum clearance {
     CLEARANCE_REFUSED /* The caller must fail the call with node_wait_backlog_first. */
 };
 
-/* Decides whether the call may be sent to this node now. If not, the call either waits, in OUTAGE or TURN, or is to be
- * refused. */
+/* Decides whether the call may be sent to this node now. If not, the call either waits, in OUTAGE or BEHIND, or is to
+ * be refused. */
 enum clearance node_wait_clear(struct request *r, struct slice node);
 extern const struct failure node_wait_backlog_first;
 extern const struct failure node_wait_no_node;

@@ -219,13 +219,13 @@ static bool is_parked(const struct request *r)
  * waits in its service's queue instead (node_wait.c), and is woken from there. */
 static bool is_held(const struct request *r)
 {
-    return node_wait_state(r) == NODE_WAIT_TURN && !list_linked(&r->wait.link);
+    return node_wait_state(r) == NODE_WAIT_BEHIND && !list_linked(&r->wait.link);
 }
 
 static bool is_about_to_be_sent(const struct request *r)
 {
     bool is_checked = request_is(r, REQUEST_CHECKING) && request_awaits(r, AWAITS_ANSWER);
-    return is_checked || node_wait_state(r) == NODE_WAIT_NEWS || node_wait_state(r) == NODE_WAIT_TURN;
+    return is_checked || node_wait_state(r) == NODE_WAIT_NEWS || node_wait_state(r) == NODE_WAIT_BEHIND;
 }
 
 static bool is_time_over(const struct client_queue *q)

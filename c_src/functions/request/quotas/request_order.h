@@ -1,6 +1,7 @@
 /*
- * request_order.h: makes each request of an in_order channel wait for the earlier ones, even after the channel has
- * closed.
+ * request_order.h: makes a request wait, as REQUEST_IN_LINE, for the earlier ones of its channel. By default it waits
+ * only for calls that may write. The waiting requests are the tail of the channel's struct request_list. When the
+ * channel closes, a struct line takes them over, and they still run in their order.
  */
 #ifndef BEAMGATE_REQUEST_ORDER_H
 #define BEAMGATE_REQUEST_ORDER_H
@@ -11,7 +12,7 @@
 enum order_role order_role_of(const struct gateway *gw, const struct fun_config *fc);
 /* Queues the request behind the unanswered requests of its channel (E-012). Returns STEP_NEXT if it need not wait. */
 enum step order_enter(struct request *r, enum order_role role, const struct session *who, struct failure *f);
-/* Returns the node of the channel's list before which the request belongs. */
+/* Returns the entry of the channel's list before which the request belongs. */
 struct list *order_place_of(const struct request *r);
 /* Lets the channel's next request begin, because r has had its reply or is ending. r must still be in its channel's
  * list. */
