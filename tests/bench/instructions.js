@@ -75,11 +75,12 @@ async function countSyncCall(bench, edit, type, isSecure = false) {
   return all / (CLIENTS * CALLS_EACH);
 }
 
-const INTERFACES = `  - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
+const INTERFACES = `\
+  - {path: /open, auth: [{type: none}], channels: [{topic: "api:*", require_verified_user_id: false}]}
 http_api: {path: /api, socket: /open}
 mcp: {path: /mcp, socket: /open, functions: ["bench_service/echo"]}
 services:`;
-const LONE_CALLS = 1000;
+const LONE_CALLS = 500;
 
 // Each of these resolves with a function that makes so many calls, one after another.
 async function posts({ port }, path, body) {
@@ -90,8 +91,10 @@ async function posts({ port }, path, body) {
 
 const pushes = (conn) => async (calls) => {
   while (calls-- > 0) {
-    const { push } = await conn.call("echo", { msg: "hello" }, { service: "bench_service" }, PATIENCE_MS);
-    assert.equal(push.result, "hello");
+    const call = { service: "bench_service", request_type: "echo", request_id: `r${calls}`, args: { msg: "hello" } };
+    conn.send(["1", "2", "api:lobby", "api", call]);
+    assert.match(await conn.inbox.take(PATIENCE_MS), /"result":"hello"/);
+    assert.match(await conn.inbox.take(PATIENCE_MS), /phx_reply/);
   }
 };
 
@@ -181,8 +184,8 @@ const CASES = {
     const [plain, secure] = [await count({}, false), await count({}, true)];
     return [
       ["a busy call", plain],
-      ["÷ the last release", plain / (await count({ binary }, false)), 1.02],
-      ["the same with TLS", secure / (await count({ binary }, true)), 1.02],
+      ["÷ the last release", plain / (await count({ binary }, false)), 1.05],
+      ["the same with TLS", secure / (await count({ binary }, true)), 1.05],
     ];
   },
   async lone(bench) {

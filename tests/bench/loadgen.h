@@ -66,7 +66,7 @@ const char *mode_name(enum mode m);
 
 /* --- frames --- */
 
-enum { MAX_HOLES = 6, MAX_PATTERN = 131072 };
+enum { MAX_HOLES = 6, MAX_PATTERN = 65536 };
 
 /* A masked client frame whose holes take the eight digits of a request number. */
 struct template {

@@ -82,7 +82,8 @@ async function measureFiles(run, gateway, blog) {
       fs.writeFileSync(`${run.dir}/${length}.bin`, bytes);
       const cost = (processes, transfer) => () =>
         costOfLoad(processes, startTransfers(processes[0].port, blog.tokens, transfer, bytes), count);
-      reportCost(what, "controller", await inTurns(cost([gateway, blog], exposed), cost([blog], controller)), null, "µs");
+      const rounds = await inTurns(cost([gateway, blog], exposed), cost([blog], controller));
+      reportCost(what, "controller", rounds, null, "µs");
     }
 }
 

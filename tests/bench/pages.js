@@ -15,7 +15,6 @@ const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const { server, startNginx, startServer } = require("../e2e/support/servers");
 const { Browsers, many, visit } = require("./browsers");
-const { loadCommand } = require("./call_rig");
 const { reportCost } = require("./costs");
 const { ASSETS, firstVisit, writeAssets } = require("./first_visit");
 
@@ -203,20 +202,28 @@ async function cpu(world) {
 }
 
 // Eight clients push to one of the application's own channels, each as soon as it has its reply.
-async function hostedReplies({ app, fronts }) {
-  const targets = fronts.filter(({ name }) => ["beamgate", "nginx"].includes(name));
-  const channel = ["--mode", "reply", "--connections", "8", "--topic", "lobby", "--event", "text"];
-  for (const [size, bytes] of [["100 bytes", 100], ["100 KB", 100000]]) {
+async function costOfReply(world, to, bytes, count) {
+  const join = async () => (await Conn.open(to, "vsn=2.0.0")).join("lobby");
+  const conns = await Promise.all(Array.from({ length: 8 }, join));
+  const before = used(world, to);
+  let left = count;
+  await Promise.all(conns.map(async (conn) => {
+    while (left-- > 0) {
+      conn.send(["1", "2", "lobby", "text", { bytes }]);
+      assert.equal((await conn.recvJson(30000))[4].response.text.length, bytes);
+    }
+  }));
+  const [front, node] = used(world, to).map((us, i) => (us - before[i]) / count);
+  for (const conn of conns) conn.terminate();
+  return { front, node };
+}
+
+async function hostedReplies(world) {
+  const targets = world.fronts.filter(({ name }) => ["beamgate", "nginx"].includes(name));
+  for (const [size, bytes, count] of [["160 bytes", 160, 5000], ["100 KB", 100000, 1000]]) {
     const what = `CPU for a channel's reply of ${size}`;
     if (!PART.test(what)) continue;
-    const load = [...channel, "--payload-template", `{"request_id":"r$ID","bytes":${bytes}}`, "--warmup", "0.2"];
-    const { rounds } = await inTurns(targets, async ({ child, port }, share) => {
-      const args = [...load, "--seconds", `${share}`, "--pid", `node=${app.process.pid}`];
-      const { stdout } = await promisify(execFile)(...loadCommand({ port, process: child.process }, args));
-      const { gateway, node } = JSON.parse(stdout);
-      return { front: gateway.us_per_request, node: node.us_per_request };
-    });
-    besideNginx(`the proxy's ${what}`, rounds, ({ front }) => front, "µs");
+    const { rounds } = await inTurns(targets, (to, share) => costOfReply(world, to, bytes, Math.ceil(count * share)));
     besideNginx(what, rounds, both, "µs");
   }
 }
