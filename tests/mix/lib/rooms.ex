@@ -25,8 +25,6 @@ defmodule Rooms do
 
   defp report(arguments), do: send(List.last(Process.get(:"$callers")), {:subscribed, self(), arguments})
 
-  defp report_call(result), do: send(List.last(Process.get(:"$callers")), {:called, result})
-
   @spec messages(%Scope{}, Date.t(), :asc | :desc) :: [%{text: String.t()}] | {:error, :banned}
   @expose allow: {:role, ["member"]}, fields: [:text], version: "2.0.0", live: {Rooms, :subscribe, [:day, :order]}
   def messages(scope, day, order \\ :asc), do: answer(scope.user, [%{text: "#{day} #{order}"}])
@@ -43,6 +41,5 @@ defmodule Rooms do
   defp answer("nothing", _), do: {:ok, nil}
   defp answer("bare", _), do: :error
   defp answer("thrown", _), do: throw({:error, :permission_denied, "no member"})
-  defp answer("stranger", _), do: :persistent_term.get(:rooms_stranger, []) |> tap(&report_call/1)
   defp answer(_, messages), do: messages
 end

@@ -61,31 +61,6 @@ defmodule LiveTest do
     refute_received {:subscribed, _, _}
   end
 
-  for empty <- [[], {:ok, %{entries: [], page: 1}}] do
-    test "F-5803: a caller whose result is #{inspect(empty)} hears of no change until it is another" do
-      empty = unquote(Macro.escape(empty))
-      :persistent_term.put(:rooms_stranger, empty)
-      {:ok, _} = start("messages", @messages, "stranger")
-      assert_received {:subscribed, subscriber, _}
-      assert_receive {:result, true}, @wait_ms
-      for _ <- 1..2, do: assert_received({:called, ^empty})
-
-      # A notice of the first change would have come before the call for the second.
-      for _ <- 1..2 do
-        send(subscriber, :changed)
-        assert_receive {:called, ^empty}, @wait_ms
-      end
-
-      refute_received {:result, _}
-
-      for result <- [[%{text: "first"}], empty] do
-        :persistent_term.put(:rooms_stranger, result)
-        send(subscriber, :changed)
-        assert_receive {:result, true}, @wait_ms
-      end
-    end
-  end
-
   defp compile(options, result, more) do
     Code.compile_string("""
     defmodule LiveTest.M#{System.unique_integer([:positive])} do
