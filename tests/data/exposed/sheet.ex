@@ -3,7 +3,6 @@ defmodule Sheet do
   @moduledoc false
   use Beamgate.Service, name: "sheet", timeout: 60_000
 
-  def start, do: Agent.start(fn -> :ets.new(__MODULE__, [:named_table, :public]) end)
   def open_gate, do: :ets.insert(__MODULE__, {:gate})
   def subscribe, do: :ok
   def mask(_request, _config, response), do: %{response | result: Map.delete(response.result, :salary)}

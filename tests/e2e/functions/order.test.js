@@ -11,7 +11,9 @@ const SLOW_MS = 200;
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 services: [{service: sheet, nodes: [sheet@127.0.0.1], module: Sheet, function: get_config}]
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+sockets:
+  - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
+  - {path: /unordered, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}
 log: {slow_ms: ${SLOW_MS}}
 ${LINUX_ONLY ? "" : "workers: 2"}
 `;
@@ -36,12 +38,17 @@ async function openChannel(t) {
     });
 }
 
+// The table comes first, since a call that has waited runs as soon as the module can be found.
+async function startNode() {
+  node = await run.beam("sheet");
+  await node.run(`Agent.start(fn -> :ets.new(Sheet, [:named_table, :public]) end); Code.prepend_path("${run.dir}")`);
+}
+
 before(async () => {
   run = await Run.start();
   const compile = ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/sheet.ex`];
   await promisify(execFile)("elixirc", ["--warnings-as-errors", ...compile]);
-  node = await run.beam("sheet");
-  await node.run(`Code.prepend_path("${run.dir}"); Sheet.start()`);
+  await startNode();
   gateway = await run.gateway(SETTINGS);
 });
 after(() => run?.stop());
@@ -126,12 +133,22 @@ it("a bare :error, and a result whose after hook fails, are errors (F-8651, E-86
   assert.deepEqual([unmasked.code, unmasked.result], ["internal", null]);
 });
 
-it("without a node, only a none call of plain types is accepted (E-8651)", { timeout: 60000 }, async (t) => {
+it("without any order, a none call runs although its client leaves during the check (E-8651)", async (t) => {
+  const call = await openReady(t);
+  const conn = await (await Conn.open(gateway, undefined, { path: "/unordered/websocket" })).join();
+  const args = { task: { due: "2026-03-07" } };
+  await node.freeze();
+  conn.send(["1", "2", "api:lobby", "api", { service: "sheet", request_type: "plan", request_id: "r", args }]);
+  await conn.close().finally(() => node.thaw());
+  await eventually(async () => (await call("read", { cell: "day" })).result === 7, "the task is stored");
+});
+
+it("a none call that no node can check outlasts that node's restart (E-8651)", async (t) => {
   const call = await openReady(t);
   await node.kill();
   await eventually(async () => !(await call("row", { ms: 0 })).success, "the node is gone");
-  const unchecked = await call("rate", { review: { stars: 9 } });
-  assert.deepEqual([unchecked.success, unchecked.can_retry], [false, true]);
   assert.equal((await call("note", { text: 1 })).code, "invalid_argument");
-  assert.deepEqual(await call("note", { text: "kept" }), { status: "ok" });
+  assert.deepEqual(await call("plan", { task: { due: "2026-03-09" } }), { status: "ok" });
+  await startNode();
+  await eventually(async () => (await call("read", { cell: "day" })).result === 9, "the task is stored");
 });

@@ -641,47 +641,35 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
 
 /* -- the precheck of arguments --------------------------------------------------------------------- */
 
-static struct failure precheck_failure(const struct request *r, enum call_outcome outcome)
-{
-    return (struct failure){.kind = FAILURE_NODE_LOST,
-                            .ending = ENDING_REFUSED,
-                            .what = "no node has checked the arguments of a call",
-                            .words = outcome == CALL_EXIT ? "the check has crashed" : words_of_request(r, outcome)};
-}
-
+/* Only a refusal counts. The wrapper converts the arguments again, so a check that fails lets nothing wrong run. */
 static void on_precheck_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     const bool fits = outcome == CALL_RETURN && term_is_atom(value, "true");
     struct request *r = unless_abandoned(ask_answered(owner, tag, fits));
     if (!r)
         return;
-    const struct failure f = precheck_failure(r, outcome);
     struct failure wrong = {.kind = FAILURE_INTERNAL, .ending = ENDING_NOT_RUN};
     if (outcome == CALL_RETURN)
         error_take_invalid_argument(r, value, &wrong);
     if (wrong.kind == FAILURE_ARGUMENTS)
         r->go_on(r, &wrong);
     else
-        r->go_on(r, fits ? NULL : &f);
+        r->go_on(r, NULL);
 }
 
 /* Calls Module.__exposed__({:precheck, wrapper, {argument, ..., request_info}}). */
-enum step hook_precheck(struct request *r, struct failure *f)
+enum step hook_precheck(struct request *r)
 {
     const struct mfa check = {.module = r->fc->mfa.module, .function = SLICE_LIT("__exposed__")};
     enum call_outcome why;
     r->hook.asked = 0;
     struct buf *out = ask_begin(r, &check, 1, &why);
-    if (!out && why == CALL_CONNECTING && node_wait_for_news(r, AWAITS_LINK))
-        return STEP_AGAIN;
     if (!out)
-        return step_failed(f, precheck_failure(r, why));
+        return STEP_NEXT;
     term_put_tuple(out, 3);
     term_put_atom(out, "precheck");
     term_put_atom_slice(out, r->fc->mfa.function);
     term_put_tuple(out, r->args_count);
     buf_add_slice(out, buf_slice(&r->args));
-    if (!ask_commit(r, out, &check, r->fc->hook_timeout_ms, on_precheck_done))
-        return step_failed(f, precheck_failure(r, CALL_BUSY));
-    return STEP_WAITS;
+    return ask_commit(r, out, &check, r->fc->hook_timeout_ms, on_precheck_done) ? STEP_WAITS : STEP_NEXT;
 }

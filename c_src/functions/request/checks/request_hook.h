@@ -10,8 +10,9 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
 /* Checks the caller's permission. If the FunConfig leaves the decision to a permission_callback, calls that on a node
  * (E-055..E-060). */
 enum step stage_permission(struct request *r, struct asked *a, struct failure *f);
-/* Asks a node whether the wrapper would take request.args, for a FunConfig that has a precheck (E-8651). */
-enum step hook_precheck(struct request *r, struct failure *f);
+/* Asks a node whether the wrapper would take request.args, for a FunConfig that has a precheck (E-8651).
+ * Returns STEP_WAITS, or STEP_NEXT if no node takes the question. */
+enum step hook_precheck(struct request *r);
 /* Begins a call of the hook on a node, and returns the buffer for its arguments. The gateway passes `own` arguments in
  * front of those in the hook's MFA. Returns NULL if no node can take the call. *why is then CALL_CONNECTING if a node
  * is being connected, CALL_ABSENT if no node has the hook, and another value otherwise. */

@@ -492,7 +492,9 @@ bool node_wait_for_any(struct request *r)
     return park(r, AWAITS_ANY_NODE, "none of its nodes is in service; it is dropped after 30 s");
 }
 
-struct slice node_wait_usable_node(const struct request *r)
+/* Returns the first candidate that is in service and offers the call's FunConfig, or an empty slice. It may still be
+ * booting. */
+static struct slice usable_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool is_coming = false;
@@ -506,7 +508,7 @@ struct slice node_wait_usable_node(const struct request *r)
 
 static bool has_usable_node(const struct request *r)
 {
-    return node_wait_usable_node(r).len > 0;
+    return usable_node(r).len > 0;
 }
 
 bool node_wait_for_room(struct request *r)
@@ -583,7 +585,7 @@ bool node_wait_is_ahead(const struct request *r)
 
 struct slice node_wait_ready_node(const struct request *r)
 {
-    const struct slice node = node_wait_usable_node(r);
+    const struct slice node = usable_node(r);
     return node.len && !boots(r, node) ? node : SLICE_NONE;
 }
 

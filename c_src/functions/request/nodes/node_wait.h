@@ -134,9 +134,6 @@ bool node_wait_lacks_room(const struct request *r);
 bool node_wait_is_ahead(const struct request *r);
 /* Returns the node that would get the call now, or an empty slice if the call would have to wait for one. */
 struct slice node_wait_ready_node(const struct request *r);
-/* Returns the first candidate that is in service and offers the call's FunConfig, or an empty slice. It may still be
- * booting. */
-struct slice node_wait_usable_node(const struct request *r);
 /* Returns whether one of the call's nodes is being connected, or has yet to say what it offers. */
 bool node_wait_has_coming_node(const struct request *r);
 /* Returns whether an async call that is not acknowledged yet could be refused right after that, since no node can take

@@ -200,10 +200,17 @@ static struct line *line_new(const struct session *who)
     return line;
 }
 
+/* The client of such a call need not stay, and has only been kept from its acknowledgement by the precheck (E-8651). */
+static bool is_prechecked(const struct request *r)
+{
+    return request_is(r, REQUEST_CHECKING) && r->progress.stage >= STAGE_PRECHECK &&
+           r->fc->response_type == RESPONSE_NONE;
+}
+
 static bool outlives_channel(const struct request *r)
 {
     bool owes_reply_in_order = r->order != ORDER_NONE && r->gw->o.calls_run_on;
-    return owes_reply_in_order || request_is_promised(r);
+    return owes_reply_in_order || request_is_promised(r) || is_prechecked(r);
 }
 
 static const struct request *first_to_outlive(const struct request_list *waiting)
