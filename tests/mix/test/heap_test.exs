@@ -57,6 +57,21 @@ defmodule HeapTest do
     refute Enum.any?(Enum.drop(later, 32))
   end
 
+  test "F-7602: a function without fields that limits its heap never starts with a large one" do
+    {:ok, configs} = Blog.get_config()
+    %{mfa: {Blog, whole, []}} = Enum.find(configs, &(&1.request_type == "whole"))
+    call = fn -> Task.await(Task.async(fn -> apply(Blog, whole, [%{}]) end), @wait_ms) end
+    Blog.prepare(fn -> nil end)
+    for _ <- 1..40, do: call.()
+
+    Blog.prepare(fn ->
+      Process.flag(:max_heap_size, 1_000_000)
+      {Process.info(self(), :heap_size), Enum.to_list(1..5000)}
+    end)
+
+    for _ <- 1..5, do: assert(match?({{:heap_size, words}, _} when words < 10_000, call.()))
+  end
+
   test "F-7601: a process with a heap limit keeps its heap, and a function may set a small limit" do
     limited = start_calls(20, max_heap_size: 10_000)
     assert large(limited) == 0

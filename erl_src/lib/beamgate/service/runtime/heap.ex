@@ -26,7 +26,7 @@ defmodule Beamgate.Service.Runtime.Heap do
     else
       result = function.()
       {_, words} = :erlang.process_info(self(), :total_heap_size)
-      if words > @needy_words, do: :atomics.put(calls_left, index, @calls_with_room)
+      if words > @needy_words and unlimited?(), do: :atomics.put(calls_left, index, @calls_with_room)
       result
     end
   end
@@ -52,9 +52,13 @@ defmodule Beamgate.Service.Runtime.Heap do
   # The Elixir gateway may call a function of its own node in a process that is already large.
   @spec may_grow?() :: boolean()
   defp may_grow? do
-    [total_heap_size: words, max_heap_size: limit] = Process.info(self(), [:total_heap_size, :max_heap_size])
-    words < @words and limit.size == 0
+    {_, words} = :erlang.process_info(self(), :total_heap_size)
+    words < @words and unlimited?()
   end
+
+  # A function that limits its own heap would be killed by the larger one.
+  @spec unlimited?() :: boolean()
+  defp unlimited?, do: match?({_, %{size: 0}}, Process.info(self(), :max_heap_size))
 
   # The flag is restored at once, so that the function does not see it, and a later collection may shrink the heap.
   @spec grow() :: term()
