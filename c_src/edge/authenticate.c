@@ -44,7 +44,7 @@ static bool may_be_rebound(const struct origin *o)
     static const struct origin local = {.host = {".localhost", sizeof(".localhost") - 1}};
     struct ip_address address;
     const bool is_domain = memchr(o->host.ptr, '.', o->host.len) && ip_parse(o->host, &address) != BG_OK;
-    return is_domain && !origin_matches(o, &local) && !slice_eq_nocase(o->scheme, SLICE_LIT("https"));
+    return is_domain && !origin_matches(o, &local) && slice_eq_nocase(o->scheme, SLICE_LIT("http"));
 }
 
 /* Such a page has no token, and an application checks the Origin itself. */
