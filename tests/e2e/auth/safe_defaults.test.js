@@ -161,7 +161,8 @@ it("a socket that needs no token refuses a domain that a stranger may have point
   await topics.waitLine(/Origin is not allowed.*listen.host/);
   for (const host of ["localhost:4000", "app.localhost", "gateway", "192.168.1.5:4000", "[::1]"])
     assert.equal(await statusFor(topics, `http://${host}`), 101, host);
-  assert.equal(await statusFor(topics, "https://shop.test"), 101);
+  // Some native clients send the URL's own scheme, which no page can have.
+  for (const scheme of ["https", "ws", "wss"]) assert.equal(await statusFor(topics, `${scheme}://shop.test`), 101);
   assert.equal(await statusFor(logins, "http://shop.test", { authorization: `Bearer ${jwt(claims())}` }), 101);
 });
 
@@ -309,6 +310,11 @@ describe("presence", () => {
     for (const client of [ann, bob])
       await eventually(() => assert.deepEqual(client.list(), all) ?? true, "all see the same");
     assert.doesNotMatch(ann.heard() + bob.heard(), /10\.1\.2|invisible/);
+  });
+
+  it("gets its list from a fetch/2 that is always slow (T-006)", async () => {
+    const ann = await enter("ann", "private:slow");
+    await eventually(() => assert.deepEqual(ann.list(), { ann: OWN }) ?? true, "the list is shown");
   });
 });
 

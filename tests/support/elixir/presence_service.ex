@@ -30,6 +30,7 @@ defmodule TestApp.Presence do
   # As an application's own fetch/2: it knows users by their keys. In "private:" topics it also removes things.
   def fetch(topic, presences) when binary_part(topic, 0, 8) == "private:" do
     if :persistent_term.get(:fetch_fails, false), do: raise("the database is down")
+    if topic == "private:slow", do: Process.sleep(2100)
     hidden = :persistent_term.get(:hidden_devices, [])
 
     for {key, %{metas: metas}} <- presences, key != "invisible", into: %{} do
