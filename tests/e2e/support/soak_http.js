@@ -13,6 +13,7 @@ const { pause } = require("./soak_pace");
 const NAMES = ["echo", "echo_async", "echo_none", "slow", "slow_async", "fails", "large", "who", "before", "stream",
   "exposed", "exposed_stream"];
 const RUNNING = 409;
+const QUIET_MS = 1000; // A draining worker closes a new connection that has been silent for so long.
 
 const agent = new http.Agent({ keepAlive: true, timeout: 10000 });
 
@@ -21,15 +22,18 @@ function post(gateway, path, q, body, headers, signal) {
   const url = `http://127.0.0.1:${gateway.port}${path}?user_id=${q.client.user}`;
   const options = { method: "POST", headers: { "content-type": "application/json", ...headers }, agent, signal };
   const answer = new Promise((resolve, reject) => {
-    let wasIdle = false;
+    const began = performance.now();
+    let wasIdle = false, sent;
     const broken = (cause) => reject(Object.assign(new Error("no answer", { cause }), { wasIdle }));
     const read = (response) =>
       readText(response).then((text) => resolve({ status: response.statusCode, text }), broken);
     const request = http.request(url, options, read).on("error", (cause) => {
-      wasIdle = request.reusedSocket;
+      // On a busy machine, this process may itself stall between its connect and its request.
+      const wasLate = cause.code !== "ECONNREFUSED" && (sent ?? performance.now()) - began >= QUIET_MS;
+      wasIdle = request.reusedSocket || wasLate;
       broken(cause);
     });
-    request.end(JSON.stringify(body));
+    request.end(JSON.stringify(body), () => (sent = performance.now()));
   });
   return within(atLast(120000), answer, "the answer");
 }
