@@ -17,8 +17,10 @@ static struct map *index_of(const struct phoenix_socket *s)
     return s->extra ? s->extra->topic_index : NULL;
 }
 
-static void drop_index(struct phoenix_socket *s)
+void channel_list_drop_index(struct phoenix_socket *s)
 {
+    if (!index_of(s))
+        return;
     map_fini(s->extra->topic_index);
     free(s->extra->topic_index);
     s->extra->topic_index = NULL;
@@ -28,7 +30,7 @@ static void drop_index(struct phoenix_socket *s)
 static void index_link(struct phoenix_socket *s, struct channel **link)
 {
     if (*link && index_of(s) && map_put(index_of(s), joined_topic(*link), link) != BG_OK)
-        drop_index(s);
+        channel_list_drop_index(s);
 }
 
 static void build_index(struct phoenix_socket *s)
@@ -75,6 +77,6 @@ void channel_list_remove(struct channel *ch)
     *link = ch->next;
     s->channels_count--;
     index_link(s, link);
-    if (index_of(s) && s->channels_count < INDEX_UNTIL)
-        drop_index(s);
+    if (s->channels_count < INDEX_UNTIL)
+        channel_list_drop_index(s);
 }

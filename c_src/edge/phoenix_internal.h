@@ -110,6 +110,8 @@ struct channel *channel_find(const struct phoenix_socket *s, struct slice topic)
 void channel_list_add(struct channel *ch);
 /* Takes the channel out of its socket. */
 void channel_list_remove(struct channel *ch);
+/* Frees the socket's index, if it has one. Call this before its extra is freed. */
+void channel_list_drop_index(struct phoenix_socket *s);
 
 /* ---- phoenix_client.c ---- */
 
