@@ -19,8 +19,11 @@ defmodule ServiceTest do
   test "F-200: the generated code calls no module of the package" do
     for module <- Application.spec(:shop, :modules), "#{module}" =~ ~r/Notes|Blog/ do
       {_, beam, _} = :code.get_object_code(module)
-      {:ok, {_, [atoms: atoms]}} = :beam_lib.chunks(beam, [:atoms])
-      assert for({_, atom} <- atoms, "#{atom}" =~ ~r/^Elixir\.(Beamgate\.Service\.|Mix|PhoenixGenApi)/, do: atom) == []
+      {:ok, {_, [atoms: atoms, imports: imports]}} = :beam_lib.chunks(beam, [:atoms, :imports])
+      # A permission callback gets a map with the name of PhoenixGenApi's struct, which needs no such module.
+      named = for {_, atom} <- atoms, atom != PhoenixGenApi.Structs.Request, do: atom
+      called = for {callee, _, _} <- imports, do: callee
+      assert Enum.filter(named ++ called, &("#{&1}" =~ ~r/^Elixir\.(Beamgate\.Service\.|Mix|PhoenixGenApi)/)) == []
     end
   end
 
