@@ -183,8 +183,11 @@ describe("the guide to a growing API", { skip: skipReason() }, () => {
 
   it("F-7302, F-7303: edited contexts are closed, a required parent is loaded, and their tests pass", async () => {
     const printed = await addEditedContexts(app);
-    const closed = [...printed.matchAll(/Nobody may call \w+ yet.*? but Shop.Catalog.(\w+)/g)].map(([, name]) => name);
-    assert.equal(`${closed}`, "create_dropper,update_dropper,create_adder,update_adder,with_name,with_name");
+    const closed = [...printed.matchAll(/Nobody may call ([\w, ]+) yet.*? but Shop.Catalog.(\w+)/g)];
+    assert.deepEqual(closed.map(([, actions, name]) => `${actions}: ${name}`), [
+      "create: create_dropper", "update: update_dropper", "create: create_adder", "update: update_adder",
+      "create, update: with_name",
+    ]);
     assert.doesNotMatch(printed, /sets no parent|only a guest/);
     const tested = await app.succeeds("mix test test/shop_web/api");
     assert.match(tested, allPassed(25));
