@@ -277,7 +277,8 @@ describe("a gateway with a token and an allow-list", () => {
     const text = bare(`push: {token_file: ${file}}\n`);
     const watching = await run.gateway(text, { name: "watching" });
     fs.writeFileSync(file, next);
-    await watching.waitLine(/token read again/);
+    const readers = () => watching.lines.filter((line) => /token read again/.test(line)).length;
+    await eventually(() => readers() >= (Number(process.env.E2E_WORKERS) || 1), "each worker has read the file");
     for (const [token, answer] of [[next, "{:ok, :accepted}"], [TOKEN, "{:error, :invalid_push_token}"]]) {
       await svc.run(`Application.put_env(:phoenix_gen_api, :push_token, "${token}")`);
       assert.equal(await pushed('"user1"', "1", [echo], { to: ":'watching@127.0.0.1'" }), answer);
