@@ -34,11 +34,8 @@ ${more}
 const startGateway = () => run.gateway(settings(86400000, `${RATE_LIMIT}\n${LINUX_ONLY ? "" : "workers: 2"}`));
 let run, node, gateway, checking, source, generated;
 
-async function startNode(name) {
-  const started = await run.beam(name);
-  await started.run(`Code.prepend_path("${run.dir}"); :pg.start(:pg)`);
-  return started;
-}
+// A running gateway may call the node as soon as it has booted, so :pg must start with it.
+const startNode = (name) => run.beam(name, { flags: `-pa ${run.dir} -kernel start_pg true` });
 
 const file = (name) => `${run.dir}/database/${name}`;
 

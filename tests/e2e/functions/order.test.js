@@ -38,15 +38,16 @@ async function openChannel(t) {
     });
 }
 
-// The table comes first, since a call that has waited runs as soon as the module can be found.
+// The table comes first, since a call that has waited runs as soon as the module can be found. For the same reason the
+// module does not lie in the node's working directory, which is in the code path from the start.
 async function startNode() {
   node = await run.beam("sheet");
-  await node.run(`Agent.start(fn -> :ets.new(Sheet, [:named_table, :public]) end); Code.prepend_path("${run.dir}")`);
+  await node.run(`Agent.start(fn -> :ets.new(Sheet, [:named_table, :public]) end); Code.prepend_path("ebin")`);
 }
 
 before(async () => {
   run = await Run.start();
-  const compile = ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/sheet.ex`];
+  const compile = ["-pa", `${ROOT}/build/service`, "-o", `${run.dir}/ebin`, `${ROOT}/tests/data/exposed/sheet.ex`];
   await promisify(execFile)("elixirc", ["--warnings-as-errors", ...compile]);
   await startNode();
   gateway = await run.gateway(SETTINGS);
