@@ -212,7 +212,7 @@ static bool send_last(struct request *r, const struct response *resp)
         log_failed(r, &(struct failure){.kind = kind, .what = "result cannot be sent", .words = e.text});
         if (rc == BG_EINVAL || rc == BG_EMORE)
             exception_report_unencodable(r, e.text);
-        failed = (struct response){.error = slice_str(failure_rows[kind].text), .failure = kind};
+        failed = (struct response){.error = slice_str(failure_rows[kind].text), .failure = (uint8_t)kind};
         resp = &failed;
         (void)request_push(r, resp, NULL);
     }
