@@ -114,7 +114,7 @@ const ELSEWHERE = [
   { name: "a rolling deploy, in which one node of a pattern leaves", omitted: ["health", SERVICES_CASE] },
   {
     name: "a stream inherits its module's result_encoder",
-    omitted: ["../functions/fields", "refuses a stream that only inherits an encoder, or names its leak (F-213)"],
+    omitted: ["../functions/fields", "refuses a stream that only inherits an encoder (F-213)"],
   },
 ];
 

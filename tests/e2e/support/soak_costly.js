@@ -25,7 +25,9 @@ async function floodFromOneAddress({ gateways }, r) {
   const flood = (await Promise.allSettled(opening)).flatMap(({ value }) => value ?? []);
   for (const { fire } of flood) fire();
   const hasBegun = ({ socket, isAnswered }) => isAnswered() || socket.destroyed;
-  await eventually(() => flood.filter(hasBegun).length >= flood.length * 0.85, "most of the flood is served");
+  // The whole flood may take minutes where the gateway gets little CPU, so each further answer is awaited.
+  for (let served = 0; served < flood.length * 0.85; served++)
+    await eventually(() => flood.filter(hasBegun).length > served, `connection ${served + 1} of the flood is served`);
   resetAll(flood);
   return flood.length === opening.length && (await waits()) > before;
 }
