@@ -35,8 +35,11 @@ defmodule Mix.Tasks.Beamgate do
 
   @impl true
   @spec run([String.t()]) :: :ok
-  def run(args) do
-    program = Mix.Tasks.Compile.Beamgate.program()
+  def run(args), do: run_program(Mix.Tasks.Compile.Beamgate.program(), args)
+
+  @doc false
+  @spec run_program(String.t(), [String.t()]) :: :ok
+  def run_program(program, args) do
     if match?(["run" | _], args) and terminal?(), do: become(program, args)
     command = ["-c", @supervisor, program | args]
     port = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: command])
