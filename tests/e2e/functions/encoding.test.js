@@ -75,12 +75,18 @@ async function byChannel(gateway, name, seed) {
   return conn.call(name, { seed }, { service: "drawn", request_id: "r" }).finally(() => conn.close());
 }
 
-// The reference gets its streams from a function that sends plain terms.
-async function compare(gateway, reference) {
+// The last release has no error of its own for a result that is nested too deep.
+function asInLastRelease(answer) {
+  const text = JSON.stringify(answer).replaceAll("Result too large", "Internal Server Error");
+  return JSON.parse(text.replaceAll("resource_exhausted", "internal"));
+}
+
+// The reference gets its streams from a function that sends plain terms. Its answers pass through `translate`.
+async function compare(gateway, reference, translate = (answer) => answer) {
   let successes = 0;
   const same = (actual, expected, what) => {
     assert.equal(JSON.stringify(actual).includes("secret"), false, what);
-    assert.deepEqual({ what, answer: actual }, { what, answer: expected });
+    assert.deepEqual({ what, answer: actual }, { what, answer: translate(expected) });
   };
   for (let i = 0; i < DRAWS; i++) {
     const seed = ++seeds;
@@ -270,7 +276,7 @@ it("strangers get their own records from workers, through an upgrade", { skip: L
 
 describe("drawn results have equal answers by channel, HTTP and MCP (E-236, E-2363)", () => {
   it("from a gateway of the last release", { skip: RELEASE.skip }, async () => {
-    await compare(await startGateway("earlier", { binary: RELEASE.program }), quick);
+    await compare(await startGateway("earlier", { binary: RELEASE.program }), quick, asInLastRelease);
   });
 
   it("from a node of the last release", { skip: RELEASE.skip }, async () => {
