@@ -125,7 +125,7 @@ static void expect(struct slice bytes)
         bool post = slice_is(h.method, "POST");
         struct slice body = SLICE_NONE;
         bytes = slice_make(bytes.ptr + used, bytes.len - used);
-        if (post && !take_body(&bytes, rc, len, &body))
+        if (rc == BG_EINVAL || (post && !take_body(&bytes, rc, len, &body)))
             return;
         w.expected[w.count++] = body;
         if ((!post && (rc != BG_OK || len)) || !h.minor || http_header_has(&h, "connection", "close"))
