@@ -59,7 +59,7 @@ defmodule DocsTest do
     on_exit(fn -> Application.delete_env(:phoenix, :json_library) end)
   end
 
-  defp described(module, named?), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, named?, false}))
+  defp described(module), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, false}))
 
   defp schema(type) do
     scope = :beamgate_docs_schema.scope(Described, :plain)
@@ -67,16 +67,16 @@ defmodule DocsTest do
   end
 
   test "a function has its documentation at each arity, and its errors" do
-    functions = described(Described, false)
+    functions = described(Described)
     assert functions["find/2"]["doc"] == "Finds one."
     assert functions["find/1"] == functions["find/2"]
     assert [%{"reason" => "not_found"}, %{"reason" => "late", "details" => details}] = functions["find/2"]["errors"]
     assert details["properties"] == %{"ms" => %{"type" => "integer"}}
-    assert Map.keys(functions["find/2"]) == ["doc", "errors", "spec"]
+    assert Map.keys(functions["find/2"]) == ["doc", "errors", "named", "result", "spec"]
   end
 
   test "a delegate has the types of its target, and its text unless it has one" do
-    {context, target} = {described(Described.Context, true), described(Described, true)}
+    {context, target} = {described(Described.Context), described(Described)}
     assert context["find/1"] == target["find/2"]
     assert context["all/0"] == Map.put(target["rows/0"], "doc", "Its own.")
   end
@@ -84,7 +84,7 @@ defmodule DocsTest do
   test "a hand-written encoder promises no key, and no type that one of its branches breaks" do
     {string, null} = {%{"type" => "string"}, %{"type" => "null"}}
 
-    assert described(Described.Post, true)["Described.Post"] == %{
+    assert described(Described.Post)["Described.Post"] == %{
              "type" => "object",
              "properties" => %{
                "id" => %{"type" => "integer"},
@@ -97,12 +97,12 @@ defmodule DocsTest do
 
   test "the id of an embedded schema may be null" do
     assert %{"required" => ["id"], "properties" => %{"id" => %{"anyOf" => [_, %{"type" => "null"}]}}} =
-             described(Described.Embed, true)["get/0"]["result"]
+             described(Described.Embed)["get/0"]["result"]
   end
 
   test "a struct has only the fields that its encoder shows, and may refer to itself" do
     reference = %{"$ref" => "#/components/schemas/Described"}
-    all = described(Described, true)
+    all = described(Described)
     assert all["find/2"]["named"]["result"] == reference
 
     assert all["Described"]["properties"] ==
@@ -110,7 +110,7 @@ defmodule DocsTest do
   end
 
   test "a stream's item is its result or its item type" do
-    assert [%{"type" => "array"}, %{"type" => "number"}] = described(Described, true)["rows/0"]["item"]["anyOf"]
+    assert [%{"type" => "array"}, %{"type" => "number"}] = described(Described)["rows/0"]["item"]["anyOf"]
   end
 
   test "a union is any value if one of its parts is" do
@@ -127,6 +127,6 @@ defmodule DocsTest do
   end
 
   test "a module that does not exist has no functions" do
-    assert described(No.Such, true) == %{"$lack" => "absent"}
+    assert described(No.Such) == %{"$lack" => "absent"}
   end
 end

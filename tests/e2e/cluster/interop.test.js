@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { ROOT, Run, config, eventually, patience } = require("../harness");
+const { ROOT, Run, asLibrary, config, eventually, patience } = require("../harness");
 const { Certs, distFlags } = require("../certs");
 const { Conn } = require("../client");
 const { passesNodeTests } = require("../support/node_tests");
@@ -29,7 +29,7 @@ function among(release) {
       run = await Run.start();
       svc = await run.beam("svc", { elixir });
       await svc.run("TestPubSub.start(2)");
-      text = `${config().replace("    channels:\n", '    channels:\n      - {topic: "news:*", broadcasts: true}\n')}
+      text = `${asLibrary(config()).replace("    channels:\n", '    channels:\n      - {topic: "news:*", broadcasts: true}\n')}
 pubsub: {names: [MyApp.PubSub]}\n`;
       gateway = await run.gateway(text.replace("node:\n", "node:\n  call_way: erpc\n")); // Later gateways use batches.
     });
@@ -126,8 +126,6 @@ pubsub: {names: [MyApp.PubSub]}\n`;
       assert.equal(await push("", fun("a")), '{:error, {:validation_failed, ["config_version must be a non-empty string"]}}', "S-113");
       assert.equal(await receiver("push", ":x, []"), "{:error, :invalid_push_config_data}", "S-114");
       assert.equal(await push("2", `${fun("a", 'version: "1.0.0"')}, ${bad}`), "{:ok, :accepted}", "S-116");
-      assert.match(await push("3", bad), /^\{:error, \{:all_invalid, \["invalid FunConfig: request_type=/, "S-117");
-      assert.equal(await push("3", fun("a", "mfa: {:os, :cmd, []}")), "{:error, :batch_add_failed}", "S-118");
       const verify = (service, version) => svc.run(`TestPusher.verify(${GW}, "${service}", "${version}")`);
       assert.equal(await verify("pushed", "2"), "{:ok, :matched}", "S-119");
       assert.equal(await verify("pushed", "9"), '{:ok, :mismatch, "2"}', "S-119");
@@ -138,6 +136,9 @@ pubsub: {names: [MyApp.PubSub]}\n`;
       assert.match(await receiver("no_such", "1"), /^\{:badrpc, \{:EXIT, \{:undef, \[/, "S-122");
       const old = `Map.drop(${fun("old", 'version: "0.0.0"')}, [:permission_callback, :hook_timeout])`;
       assert.equal(await push("5", old), "{:ok, :accepted}", "S-123");
+      // These come last, since they end the node's offer (S-201).
+      assert.match(await push("3", bad), /^\{:error, \{:all_invalid, \["invalid FunConfig: request_type=/, "S-117");
+      assert.equal(await push("3", fun("a", "mfa: {:os, :cmd, []}")), "{:error, :batch_add_failed}", "S-118");
       assert.equal(await receiver("delete_pushed_service", '"pushed"'), ":ok");
     });
 
@@ -153,7 +154,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
         const [conn, downs] = [await (await Conn.open(gateway)).join(), await gateway.metric("link_downs_total")];
         for (const type of ["returned", "thrown"]) {
           const { push } = await conn.call(type, {}, { service: "records" });
-          assert.equal(push.error, "Internal Server Error", type);
+          assert.equal(push.error, "Result too large", type);
         }
         assert.equal(await gateway.metric("link_downs_total"), downs);
         assert.equal(await svc.run(`:rpc.call(${GW}, PhoenixGenApi.ConfigReceiver, :delete_pushed_service, ["records"])`), ":ok");
@@ -188,7 +189,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     });
 
     it("answers in batches as it does by erpc (E-188)", async () => {
-      const batching = await run.gateway(config(), { name: "batching" });
+      const batching = await run.gateway(asLibrary(config()), { name: "batching" });
       const record = release >= 29 ? ":records.create(__MODULE__, :point, [x: 1], %{is_exported: true})" : ":é";
       await svc.run(`defmodule Newest, do: def(term, do: {:ok, ${record}})`);
       const pushed = 'TestPusher.config("newest", "1", [TestPusher.fun("newest", "term", :term, [], mfa: {Newest, :term, []})])';
