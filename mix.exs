@@ -26,8 +26,8 @@ defmodule Beamgate.MixProject do
   # Mix reads this from 1.15 on, which ExDoc needs too.
   def cli, do: [preferred_envs: [docs: :docs]]
 
-  # Beamgate.Test signs tokens.
-  def application, do: [extra_applications: [:crypto]]
+  # Beamgate.Test signs tokens, and each exposed call is logged.
+  def application, do: [extra_applications: [:crypto, :logger]]
 
   defp compilers(:docs), do: [:elixir, :app]
   defp compilers(_), do: [:elixir, :beamgate, :app]

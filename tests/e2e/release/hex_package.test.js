@@ -34,7 +34,7 @@ describe("the portable programs", { skip }, () => {
         assert.match(readelf("--file-header", file), new RegExp(`Machine: .*${elf}`));
       }
       const needed = readelf("--dynamic", portable(machine)).match(/(?<=NEEDED.*\[)lib.*(?=\])/g).sort();
-      assert.deepEqual(needed, ["libc.so.6", "libcrypto.so.3", "libm.so.6", "libssl.so.3", "libz.so.1"]);
+      assert.deepEqual(needed, ["libc.so.6", "libcrypto.so.3", "libssl.so.3", "libz.so.1"]);
       const versions = readelf("--version-info", portable(machine));
       assert.equal(Math.max(...versions.match(/(?<=GLIBC_2\.)\d+/g)), 34);
       assert.deepEqual([...new Set(versions.match(/OPENSSL_[\d.]+/g))], ["OPENSSL_3.0.0"]);

@@ -90,7 +90,7 @@ describe("beamgate as a Mix dependency", () => {
     const compile = (MIX_ENV) =>
       finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"], { MIX_ENV }));
     const said = (await Promise.all(["prod", "dev"].map(compile))).join("\n");
-    assert.doesNotMatch(said, /warning.*\n.*erl_src/);
+    assert.doesNotMatch(said, /erl_src\S+\.ex:\d/, "the package has a warning");
     assert.doesNotMatch(said, /built programs|No such file/);
     const compiled = said.match(/(?<= CC .*)c_src\S+/g);
     assert.equal(compiled.length, new Set(compiled).size, "no source is compiled twice");
