@@ -317,7 +317,9 @@ static void a_long_turn_does_not_count_against_the_time_for_a_request(void **sta
     const uint64_t *timeouts = &rig.metrics.value[limit_rows[LIMIT_HANDSHAKE].counter];
     (void)state;
     start();
-    int prompt = tcp_open(&rig), slow = tcp_open(&rig), silent = tcp_open(&rig);
+    int prompt = tcp_open(&rig), silent = tcp_open(&rig);
+    rig.from = BYSTANDER; /* With one address, whichever is read second would also wait for its share. */
+    int slow = tcp_open(&rig);
     WAIT_FOR(&rig, rig.metrics.value[METRIC_CLIENT_ACCEPTED] == 3);
     deliver_text(slow, "GET /health HTTP/1.1\r\n");
     deliver_in_long_turn(prompt, "GET /health HTTP/1.1\r\n");
