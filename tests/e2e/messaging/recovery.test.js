@@ -186,9 +186,9 @@ it("is told when a gateway has dropped what a service broadcast through it", asy
     await two.freeze();
     await say(60, 200000);
     two.thaw();
-    const isShort = (frame) => JSON.parse(frame)[4].x === "x";
-    await eventually(async () => (await say(1, 1)) && (await stays.fence()).some(isShort), "there is room for one more");
-    assert.equal(JSON.parse((await conn.fence()).at(-1))[3], "phx_error");
+    const isError = (frame) => JSON.parse(frame)[3] === "phx_error";
+    await eventually(async () => (await say(1, 1)) && (await stays.fence()).some(isError), "the gap is told (B-210)");
+    assert.ok(isError((await conn.fence()).at(-1)));
     assert.equal((await join(two, position)).recovered, false);
     await one.stop();
   } finally {
