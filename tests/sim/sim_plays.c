@@ -213,10 +213,11 @@ static void play_named(struct enumeration *all, const char *name)
 static void play_known(struct enumeration *all)
 {
     static const char *const known[] = {
-        "41,15,27,33,30", /* A node returns while its supporter fails. */
-        "409,5,10,20",    /* A loan hides a push that has replaced an answer. */
-        "131,42,6",       /* After a restart, only one node of [node()] pushes again. */
-        "131,42,33,6,4",  /* Its first push comes late, and another node starts after it. */
+        "41,15,27,33,30",      /* A node returns while its supporter fails. */
+        "409,5,10,20",         /* A loan hides a push that has replaced an answer. */
+        "131,42,6",            /* After a restart, only one node of [node()] pushes again. */
+        "131,42,33,6,4",       /* Its first push comes late, and another node starts after it. */
+        "290,15,3,22,9,16,18", /* A restarted node's refused answer keeps old functions known, and then it pushes. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         play_named(all, known[i]);
