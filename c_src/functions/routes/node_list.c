@@ -5,13 +5,14 @@
 
 struct node_list *node_list_new(const struct slice *names, uint32_t count)
 {
+    static uint64_t last_serial;
     size_t bytes = sizeof(struct node_list) + count * sizeof(*names);
     for (uint32_t i = 0; i < count; i++)
         bytes += names[i].len;
     struct node_list *l = malloc(bytes);
     if (!l)
         return NULL;
-    *l = (struct node_list){.refs = 1, .count = count, .name = (struct slice *)(l + 1)};
+    *l = (struct node_list){.refs = 1, .count = count, .name = (struct slice *)(l + 1), .serial = ++last_serial};
     char *text = (char *)(l->name + count);
     for (uint32_t i = 0; i < count; i++)
         l->name[i] = slice_keep(&text, names[i]);

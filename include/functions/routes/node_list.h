@@ -17,7 +17,7 @@ struct node_list {
     struct fun_config *fc; /* if the names are a FunConfig's own list, that FunConfig, which owns them; else NULL */
     uint64_t *ids;         /* the nodes' ids for max_running_per_node, from malloc(); NULL until they are needed */
     uint64_t asked_us; /* when the nodes function was called that returned the list, or its newest part; 0: none was */
-    uint32_t checked_epoch; /* the offer_store.epoch at which all of its nodes were last found to offer the function */
+    uint64_t serial;   /* tells it from every other list of the process; 0 for a FunConfig's own list */
 };
 
 /* The next three functions return a list with one reference, or NULL without memory. This one copies the names. */

@@ -116,6 +116,7 @@ struct fun_config {
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint8_t encoding_calls_left; /* calls that will still ask their node to encode structs (E-236) */
     uint32_t checked_epoch;     /* the epoch of the offers in which its nodes were found to offer it */
+    uint64_t checked_list;      /* the node_list.serial of those nodes */
     int32_t credit_us;          /* the time by which its recent calls were quick (E-1631); negative: slow */
     handle_t load;              /* its function's record in request_function.c; HANDLE_NONE: none yet */
     struct sticky_identity sticky;

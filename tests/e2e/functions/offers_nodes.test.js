@@ -1,11 +1,11 @@
-// E-160: a canary beside a cached answer of the nodes function that does not name it yet.
+// E-160: offers beside the cached answer of a nodes function, which functions share, and which may lack a canary.
 "use strict";
 
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { Run, eventually } = require("../harness");
+const { Run, config, eventually, sleep } = require("../harness");
 const rig = require("../support/two_releases");
 
 // Each call waits until the test gives its answer, except those of one service, which are counted.
@@ -99,4 +99,28 @@ it("refuses a call after one question if the nodes function leaves out the canar
     assert.equal(fs.readFileSync(`${run.dir}/calls`, "utf8"), "xxx");
     return true;
   }, "each call asks once");
+});
+
+it("does not call a restarted node by its earlier push, whatever was called before (S-200)", async (t) => {
+  const funs = (name) => `[TestService.Supporter.fun("${name}", :values, [], nodes: {Node, :list, []})]`;
+  const main = `Application.put_env(:test_service, :extra, ${funs("pulled")}); TestNode.main()`;
+  const own = await Run.start();
+  t.after(() => own.stop());
+  const first = await own.beam("svc", { main });
+  const both = await own.gateway(config());
+  await first.run(`TestPusher.push(:"${both.node}", TestPusher.config("user_service", "1", ${funs("pushed")}))`);
+  const conn = await (await Conn.open(both)).join();
+  const runs = async (name) => (await conn.call(name)).push.success;
+  await eventually(() => runs("pushed"), "the pushed function runs");
+  const linesBefore = both.lines.length;
+  await first.kill();
+  await both.waitLine(/link down/, 60000, linesBefore);
+  await own.beam("svc", { main });
+  await eventually(() => runs("pulled"), "the node is pulled again");
+  // The gateway checks each call anyway until it has stored the list.
+  for (let round = 0; round < 20; round++) {
+    assert.deepEqual([await runs("pulled"), await runs("pushed")], [true, false]);
+    await sleep(100);
+  }
+  await conn.close();
 });
