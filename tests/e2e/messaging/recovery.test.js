@@ -187,7 +187,7 @@ it("is told when a gateway has dropped what a service broadcast through it", asy
     await say(60, 200000);
     two.thaw();
     const isError = (frame) => JSON.parse(frame)[3] === "phx_error";
-    await eventually(async () => (await say(1, 1)) && (await stays.fence()).some(isError), "the gap is told (B-210)");
+    await eventually(async () => (await say(1, 1)) && (await stays.fence()).some(isError), "the gap is told (B-8700)");
     assert.ok(isError((await conn.fence()).at(-1)));
     assert.equal((await join(two, position)).recovered, false);
     await one.stop();

@@ -32,7 +32,8 @@ function tokenOf(user, lifeS) {
 }
 
 // On a starved machine a client may learn of its move so late that its socket is closed, and its streams end (H-5312).
-const closesLateJoiner = ({ lines }) => lines.some((line) => line.includes("has not joined again after its move"));
+const hasMetLateJoiner = ({ gateway, linesBefore }) =>
+  gateway.lines.slice(linesBefore).some((line) => line.includes("has not joined again after its move"));
 
 class Client {
   constructor(ledger, random, user) {
@@ -221,7 +222,7 @@ class Client {
     const how = this.ledger.judgeError(q, p.error, p.can_retry);
     q.mustNotRun ||= p.outcome === "not_run";
     const hasExpired = this.hasToken && p.error === "Authentication required";
-    const hasStopped = p.error === "Stream producer is gone" && (this.gateway.stopping || closesLateJoiner(this.gateway));
+    const hasStopped = p.error === "Stream producer is gone" && (this.gateway.stopping || hasMetLateJoiner(q));
     const isInterrupted = q.kind.type === "stream" && (hasExpired || hasStopped);
     if (how === "wrong" && !isInterrupted) this.wrong(`a wrong error of ${describe(q)}`, text);
     this.end(q, isInterrupted ? "excused" : how);

@@ -43,6 +43,7 @@ class Ledger {
     const v = `${kind.prefix ?? ""}<${number}>${"v".repeat(r.chance(0.1) ? r.below(9000) : 5)}`;
     const args = { v, ...kind.args?.(r), ...given.args };
     const q = { number, name, kind, service, v, args, client, gateway, wasKilled: this.watchKills() };
+    q.linesBefore = gateway.lines.length;
     client.conn?.closed?.then((close) => (q.isCutOff = cutsOffAnswers(close)));
     this.calls.push(q);
     return q;
