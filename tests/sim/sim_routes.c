@@ -204,9 +204,12 @@ static void add_missing(void *member, struct slice service, struct node_join *jo
             node_join_add(join, slice_str(l->shop->name));
 }
 
+/* A dial that is under way keeps its time. */
 static void cut(struct store *st, struct shop_link *l)
 {
-    l->dial_us = now_us(st) + draw(st, BACKOFF_US);
+    uint64_t backoff_us = draw(st, BACKOFF_US);
+    if (l->state.is_connected || l->is_unreachable)
+        l->dial_us = now_us(st) + backoff_us;
     shop_link_set(l, false);
 }
 
