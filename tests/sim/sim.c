@@ -518,6 +518,7 @@ static void run_known_routes(void)
     static const uint64_t known_writes[] = {
         904759, /* The node restarts within a wait for its link. */
         904012, /* A call has spent its time for a link on the wait for an offer. */
+        765095, /* An acknowledged call waits for an offer while it chooses its nodes again. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known_writes); i++)
         run_other(known_writes[i], false, "writes", sim_writes_run);

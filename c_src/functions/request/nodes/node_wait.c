@@ -352,6 +352,17 @@ static uint64_t end_of_news_us(const struct request *r)
     return has_deadline && deadline_us < now + NEWS_US ? deadline_us : now + NEWS_US;
 }
 
+/* An acknowledged call that is back at its checks is choosing its nodes again (E-216). Its client has gone on, so it
+ * joins the client's queue, where later calls cannot overtake it. */
+static bool begin_news_wait(struct request *r, enum awaited what, struct list *waiters, uint64_t until_us, timer_fn *fn)
+{
+    if (!wait_until(r, what, waiters, until_us, fn))
+        return false;
+    if (request_is_promised(r) && request_is(r, REQUEST_CHECKING))
+        (void)client_queue_join(r);
+    return true;
+}
+
 bool node_wait_for_news(struct request *r, enum awaited what)
 {
     struct gateway *gw = r->gw;
@@ -359,7 +370,7 @@ bool node_wait_for_news(struct request *r, enum awaited what)
     if (r->node_wait.news_until_us == 0)
         r->node_wait.news_until_us = end_of_news_us(r);
     return now < r->node_wait.news_until_us &&
-           wait_until(r, what, &gw->node_waits->for_news, r->node_wait.news_until_us, on_no_news);
+           begin_news_wait(r, what, &gw->node_waits->for_news, r->node_wait.news_until_us, on_no_news);
 }
 
 bool node_wait_is_better_than(const struct request *r, struct slice node)
@@ -370,7 +381,7 @@ bool node_wait_is_better_than(const struct request *r, struct slice node)
 
 bool node_wait_for_list(struct request *r, struct list *waiters, uint64_t until_us)
 {
-    return wait_until(r, AWAITS_NODES_FUNCTION, waiters, until_us, wait_resume_by_timer);
+    return begin_news_wait(r, AWAITS_NODES_FUNCTION, waiters, until_us, wait_resume_by_timer);
 }
 
 bool gateway_may_fall_back_on(const struct gateway *gw, struct slice node)

@@ -226,6 +226,35 @@ static void a_later_acknowledged_call_catches_up_too(void **state)
     running_are("45");
 }
 
+static enum pull_listing pull_is_pending(void *puller, struct slice node, uint32_t *position)
+{
+    (void)puller;
+    *position = 0;
+    return slice_is(node, "a@h") ? PULL_PENDING : PULL_UNLISTED;
+}
+
+/* The call is acknowledged when its time for news is over, and then waits for the offer once more. */
+static void a_call_that_chooses_its_nodes_again_holds_later_calls(void **state)
+{
+    (void)state;
+    begin("[:b@h]");
+    service->listing = pull_is_pending;
+    set_state('a', (struct node_state){NODE_RANK_BOOTING, 2, 'a', .since_us = world.timers.now_us, .is_connected = true,
+                                       .is_known = true, .is_booting = true});
+    ask_for(1);
+    pass_ms(LINK_MS + 1);
+    assert_int_equal(world.frames, 1);
+    ask_sync(2);
+    running_are("");
+    set_linked('a', NODE_RANK_READY);
+    states[0].started_us = (uint64_t)clock_wall_us();
+    offers('a', 1, ONE NONE);
+    pass_ms(LOOK_MS);
+    running_are("1");
+    end_one();
+    running_are("2");
+}
+
 static void other_clients_do_not_wait_for_them(void **state)
 {
     (void)state;
@@ -794,6 +823,7 @@ int main(void)
         RIG_TEST(a_clients_calls_catch_up_one_at_a_time_and_in_order),
         RIG_TEST(later_sync_calls_wait_for_those_and_not_for_each_other),
         RIG_TEST(a_later_acknowledged_call_catches_up_too),
+        RIG_TEST(a_call_that_chooses_its_nodes_again_holds_later_calls),
         RIG_TEST(other_clients_do_not_wait_for_them),
         RIG_TEST(its_calls_for_another_node_go_on_while_one_is_down),
         RIG_TEST(catching_up_goes_on_while_it_gains_and_no_sync_call_passes),
