@@ -170,6 +170,13 @@ static struct route_decision ask_and_decide(struct request *r, const struct node
     }
 }
 
+/* The release that has offered a FunConfig may go while the request waits (S-206). So the request looks its FunConfig
+ * up again, unless a before hook has already run with it. */
+static enum step step_after_wait(const struct request *r)
+{
+    return r->fc->digest && !r->hook.request.len ? STEP_ANEW : STEP_AGAIN;
+}
+
 enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum route_need need, struct failure *f)
 {
     struct gateway *gw = r->gw;
@@ -183,7 +190,7 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
     const struct nodes_state state = state_of(gw, sources, d.release);
     route_limit_wait(&r->route, node_wait_deadline_us(r));
     if (d.verdict == ROUTE_REFUSE && is_connecting && node_wait_for_news(r, AWAITS_LINK))
-        return STEP_AGAIN;
+        return step_after_wait(r);
     if (d.verdict == ROUTE_REFUSE) {
         *f = why_no_nodes(r, &state);
         /* With several releases, let the client retry: another release may answer next time. */
@@ -191,7 +198,7 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
         return STEP_FAILED;
     }
     route_set_nodes(&r->route, NULL);
-    return node_wait_for_list(r, state.waiters, d.until_us) ? STEP_AGAIN : step_failed(f, no_memory);
+    return node_wait_for_list(r, state.waiters, d.until_us) ? step_after_wait(r) : step_failed(f, no_memory);
 }
 
 static enum step ask_own(struct request *r, enum route_need need, struct failure *f)

@@ -12,8 +12,8 @@
 /* These create and free gateway.routing. */
 bool nodes_init(struct gateway *gw) MUST_CHECK;
 void nodes_fini(struct gateway *gw);
-/* Calls the sources' nodes functions and waits for them, as far as route_decide() requires. Returns STEP_AGAIN while
- * the request waits, and STEP_FAILED if no node is known. */
+/* Calls the sources' nodes functions and waits for them, as far as route_decide() requires. Returns STEP_ANEW or
+ * STEP_AGAIN while the request waits, and STEP_FAILED if no node is known. */
 enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum route_need need, struct failure *f);
 /* Like nodes_ask(), for the nodes function of the request's own FunConfig. The answer becomes the request's list of
  * nodes. Does nothing if the request already has a list. */

@@ -96,7 +96,7 @@ uint32_t trace_match(const struct request *r, const struct asked *a)
             (!of_functions || calls(f, r)))
             traces |= UINT32_C(1) << i;
     }
-    tell_receive(r, a, traces);
+    tell_receive(r, a, traces & ~r->traced); /* A request that has waited may look its FunConfig up again. */
     return traces;
 }
 

@@ -243,6 +243,23 @@ static void beside_a_function_that_hangs_it_takes_the_other_release_then(void **
     assert_slice_is(hanging.function, "nodes");
 }
 
+static void after_a_rollback_a_waiting_call_asks_the_release_that_is_left(void **state)
+{
+    (void)state;
+    offers('a', 1, "nodes: {N, :nodes, []}, timeout: 4000");
+    offers('c', 2, "nodes: {N, :nodes, []}, timeout: 4000");
+    ask_for(1);
+    ends('c', ":nodes", CALL_RETURN, "[:c@h]");
+    states['c' - 'a'].is_stopping = true;
+    set_state('c', states['c' - 'a']);
+    set_unlinked('c', false);
+    assert_false(service->is_mixed);
+    ends('a', ":nodes", CALL_RETURN, "[:a@h]");
+    assert_string_equal(open_on(":nodes"), "a");
+    ends('a', ":nodes", CALL_RETURN, "[:a@h]");
+    called_are("a");
+}
+
 static uint32_t pick_first(void *ctx, bool *is_final)
 {
     (void)ctx;
@@ -415,6 +432,7 @@ int main(void)
         RIG_TEST(its_callback_waits_for_the_module_on_its_own_node),
         RIG_TEST(all_waits_for_a_route_end_at_the_timeout),
         RIG_TEST(beside_a_function_that_hangs_it_takes_the_other_release_then),
+        RIG_TEST(after_a_rollback_a_waiting_call_asks_the_release_that_is_left),
         RIG_TEST(a_cached_list_does_not_take_a_sticky_value_from_a_newer_node),
         RIG_TEST(queued_calls_go_to_the_node_that_has_room),
         RIG_TEST(an_added_node_gets_queued_calls),

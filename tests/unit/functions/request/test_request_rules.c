@@ -727,6 +727,22 @@ static void a_trace_of_a_function_goes_by_the_arity_of_this_request(void **state
     gateway_trace_stop(w->gw, 0);
 }
 
+static void a_trace_receives_a_request_once_although_it_waits_for_its_nodes(void **state)
+{
+    struct fake_world *w = *state;
+    with(w, with_traces);
+    fake_function(w, "f", ", mfa: {M, :f, []}, nodes: {N, :nodes, []}");
+    config_db_next(w->db, &(size_t){0})->digest = 1; /* as if a node had offered it */
+    const struct trace_filter of_module = {.module = SLICE_LIT("Elixir.M"), .arity = -1};
+    assert_int_equal(gateway_trace_start(w->gw, &of_module), 0);
+    traced_events = 0;
+    fake_request(w, "1", ASK("f", "r", ""));
+    fake_answer(w, 0, CALL_RETURN, "[:svc@localhost]");
+    fake_answer(w, 1, CALL_RETURN, "1");
+    assert_int_equal(traced_events, 5);
+    gateway_trace_stop(w->gw, 0);
+}
+
 static void a_trace_tells_what_went_wrong_without_values(void **state)
 {
     struct fake_world *w = *state;
@@ -794,6 +810,7 @@ int main(void)
         T(the_after_hook_is_shown_what_the_before_hook_was),
         T(a_key_of_a_result_does_not_break_out_of_its_log_line),
         T(a_trace_of_a_function_goes_by_the_arity_of_this_request),
+        T(a_trace_receives_a_request_once_although_it_waits_for_its_nodes),
         T(a_trace_tells_what_went_wrong_without_values),
     };
     return cmocka_run_group_tests_name("request_rules", tests, NULL, NULL);
