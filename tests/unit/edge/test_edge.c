@@ -480,6 +480,7 @@ static uint64_t churn_rooms(unsigned count)
     rig_init(&r);
     r.socket.max_channels = count;
     r.limits.dry_run[LIMIT_JOINS] = true;
+    r.limits.dry_run[LIMIT_MESSAGES] = true; /* The rig would spend CPU on waiting for delayed messages. */
     rig_start(&r);
     int fd = ws_open(&r, V2);
     for (unsigned n = 0; n < count; n++) {
