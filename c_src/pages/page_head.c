@@ -88,6 +88,15 @@ static void put_client(struct buf *out, const struct client_source *from)
     buf_puts(out, "\r\n");
 }
 
+/* A node is asked by HTTP/1.1 wherever possible, since only chunks show that a stream is complete (U-2401). That
+ * version demands a host. */
+static bool names_host(const struct http_head *h)
+{
+    struct slice host;
+    uint32_t pos = 0;
+    return h->authority.len || http_header_next(h, "host", &pos, &host);
+}
+
 bool page_head_make(struct page_head *out, const struct http_head *h, const struct client_source *from,
                     const char *address_header, bool adds_forwarding)
 {
@@ -108,7 +117,7 @@ bool page_head_make(struct page_head *out, const struct http_head *h, const stru
     buf_puts(text, h->query.len ? "?" : "");
     buf_add_slice(text, h->query);
     out->target_len = (uint32_t)text->len - out->method_len - 1;
-    buf_puts(text, h->minor ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
+    buf_puts(text, names_host(h) ? " HTTP/1.1\r\n" : " HTTP/1.0\r\n");
     out->lines_at = (uint32_t)text->len;
     put_headers(text, h, from, address_header, adds_forwarding);
     if (adds_forwarding)

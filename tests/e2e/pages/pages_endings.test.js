@@ -69,6 +69,21 @@ for (const [version, open] of Object.entries(clients)) {
   });
 }
 
+it("a client of HTTP/1.0 gets neither the node's interim responses nor its chunks", async () => {
+  const requests = [
+    "GET /hints HTTP/1.0\r\nHost: shop.test\r\n\r\n",
+    "GET /process?chunks HTTP/1.0\r\nHost: shop.test\r\n\r\n",
+    "POST /upload HTTP/1.0\r\nHost: shop.test\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\nhi",
+  ];
+  for (const request of requests) {
+    const socket = net.connect({ host: "127.0.0.1", port: gateway.port });
+    socket.write(request);
+    const text = String(Buffer.concat(await socket.toArray()));
+    assert.deepEqual(text.match(/^HTTP\/\S+ \d+/gm), ["HTTP/1.0 200"], text);
+    assert.doesNotMatch(text, /transfer-encoding|\r\n0\r\n\r\n$/i);
+  }
+});
+
 it("an application that answers first gets all of the body afterwards", async () => {
   const [PART, session] = [Buffer.alloc(150000), http2.connect(`http://127.0.0.1:${gateway.port}`)];
   const [headers, kept] = [{ "content-length": 2 * PART.length }, { connection: "keep-alive" }];

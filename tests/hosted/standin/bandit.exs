@@ -236,15 +236,16 @@ defmodule Bandit.Adapter do
   defp with_length(headers, status, _) when status in [204, 304], do: headers
   defp with_length(headers, _, length), do: [{"content-length", "#{length}"} | headers]
 
+  # From Bandit 1.13 on, a stream by HTTP/1.0 has no chunks, and ends with its connection.
   def send_chunked(state, status, headers) do
-    has_length = List.keymember?(headers, "content-length", 0)
-    :ok = send_head(state, status, if(has_length, do: headers, else: [{"transfer-encoding", "chunked"} | headers]))
-    {:ok, nil, Map.put(state, :has_length, has_length)}
+    is_raw = List.keymember?(headers, "content-length", 0) or state.version == {1, 0}
+    :ok = send_head(state, status, if(is_raw, do: headers, else: [{"transfer-encoding", "chunked"} | headers]))
+    {:ok, nil, Map.put(state, :is_raw, is_raw)}
   end
 
   def chunk(%{method: "HEAD"} = state, _), do: {:ok, nil, state}
 
-  def chunk(%{has_length: true} = state, data),
+  def chunk(%{is_raw: true} = state, data),
     do: with(:ok <- state.transport.send(state.socket, data), do: {:ok, nil, state})
 
   def chunk(state, data) do

@@ -32,6 +32,7 @@ static void a_head_is_written_anew(void **state)
     static const char *const rows[][2] = {
         {"\r\n" GET "a:\t b \r\nA:c\r\n\r\n", GET "a: b\r\nA: c\r\n" CLIENT},
         {"GET /a%2F?b=%20#c HTTP/1.0\r\n\r\n", "GET /a%2F?b=%20 HTTP/1.0\r\n" CLIENT},
+        {"GET / HTTP/1.0\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost: a\r\n" CLIENT},
         {"GET http://b:81/c HTTP/1.1\r\nHost: a\r\n\r\n", "GET /c HTTP/1.1\r\nhost: b:81\r\n" CLIENT},
         {GET "Transfer-Encoding:  CHUNKED\r\n\r\n", GET "transfer-encoding: chunked\r\n" CLIENT},
         {GET "TE: trailers\r\nUpgrade: h2c\r\nKeep-Alive: 5\r\nProxy-Connection: x\r\n\r\n", GET CLIENT},
