@@ -343,6 +343,7 @@ bench: export MIX_ENV := prod
 bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 bench: erl_src $(BUILD)/beamgate bench-build ## measure the gateway (QUICK=1: two minutes; ONLY="echo idle")
+	$(Q)sh rel/setup.sh test
 	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
 		sh tests/bench/run.sh $(BUILD)
 
