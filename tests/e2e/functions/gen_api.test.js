@@ -118,10 +118,11 @@ for (const [title, group] of Object.entries(table))
 
     for (const row of group.filter(isCalled))
       it(row.differs ? `${row.name} differs: ${row.differs}` : row.name, () => {
-        if (theirs) assert.deepEqual(theirs[row.name], expected[row.name], "the library's frames have changed");
         assert.deepEqual(ours[row.name], wanted(row));
         assert.equal(Boolean(row.differs), Boolean(row.beamgate), "a difference needs its reason and its frames");
         if (row.differs) assert.notDeepEqual(ours[row.name], expected[row.name], "the row no longer differs");
+        // The library comes last, so that a change in a newer release hides no fault of beamgate's.
+        if (theirs) assert.deepEqual(theirs[row.name], expected[row.name], "the library's frames have changed");
       });
 
     it("gives the same frames in batches (E-188)", async () => {

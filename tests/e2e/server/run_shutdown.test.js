@@ -125,16 +125,16 @@ it("after the drain's timeout, the node does not wait again for a call or a page
   await checkEnds(app, [conn]);
 });
 
-// Neither worker has a full batch. Phoenix alone would close the socket of the later line first, and then pause.
+// No worker has a full batch. Phoenix alone would close the socket of the later line first, and then pause.
 it("a slow drainer runs first, by the channels of all workers, also after `ctl drain` (H-7206)", async (t) => {
-  const app = await rig.underRun(t, "paced", `${PATIENT}workers: 2\n`);
-  const paced = await rig.clients(t, app, many(2, { path: "/paced", topics: ["room:1"] }));
+  const app = await rig.underRun(t, "paced", `${PATIENT}workers: 3\n`);
+  const paced = await rig.clients(t, app, many(3, { path: "/paced", topics: ["room:1"] }));
   const conn = await joined(t, app, "room:1");
   await app.run("Moves.shut(:save)");
   const begun = performance.now();
   assert.equal((await ctl(app.socket, "drain")).code, 0);
   assert.equal((await conn.closed).code, 1012);
-  assert.ok(performance.now() - begun >= 1000, "Phoenix pauses even after a full last batch");
+  assert.ok(performance.now() - begun >= 1000, "Phoenix pauses between its two batches");
   await eventually(() => paced.every(({ closes }) => closes[0] === 1012), "they are closed");
   await openSoon(app, "save");
   assert.equal((await app.exited).code, 0, app.log());

@@ -49,11 +49,14 @@ function visit(gateway, method, url, { body = "", host = HOST, headers = {} } = 
 
 const put = async (gateway, url, body, options) => read(await visit(gateway, "PUT", url, { body, ...options }));
 
-// Returns the sizes of the temporary files on a node.
+// Returns the sizes of the temporary files on a node. How deep they lie depends on Plug's version.
 function temporaryFiles(run, { node }) {
-  const list = (folder) => fs.readdirSync(folder).map((name) => path.join(folder, name));
-  const files = list(path.join(run.dir, `${node}-files`)).flatMap(list);
-  return files.flatMap((file) => fs.statSync(file, { throwIfNoEntry: false })?.size ?? []);
+  const sizesIn = (folder) =>
+    fs.readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+      const file = path.join(folder, entry.name);
+      return entry.isDirectory() ? sizesIn(file) : (fs.statSync(file, { throwIfNoEntry: false })?.size ?? []);
+    });
+  return sizesIn(path.join(run.dir, `${node}-files`));
 }
 
 module.exports = { HOST, SECRET, call, digestOf, put, settings, startDesk, temporaryFiles, visit };
