@@ -5,8 +5,6 @@
 %% Plug calls these.
 -export([send_resp/4, send_file/6, send_chunked/3, chunk/2, read_req_body/2, inform/3, push/3, upgrade/3,
          get_peer_data/1, get_sock_data/1, get_ssl_data/1, get_http_protocol/1]).
-%% WebSockAdapter calls this.
--export(['websock_upgrade?'/0]).
 -import(beamgate_host_endpoint, [option/3, segments/1]).
 -include("beamgate_host.hrl").
 
@@ -16,7 +14,7 @@
 
 -include("beamgate_lock.hrl").
 
-%% Up to 0.6, WebSockAdapter accepts adapters only by name. There this module borrows the name that Bandit gave up in
+%% Up to 0.7.0, WebSockAdapter accepts adapters only by name. There this module borrows the name that Bandit gave up in
 %% 1.4 (A-079). Beside an older Bandit it takes Plug's test adapter, or Cowboy's name where WebSockAdapter is too old
 %% for that one (A-005).
 -spec adapter() -> atom().
@@ -130,9 +128,6 @@ read_req_body(#{body := Body} = Payload, Options) ->
 -spec upgrade(map(), atom(), term()) -> {ok, map()} | {error, not_supported}.
 upgrade(Payload, websocket, Upgrade) -> {ok, Payload#{upgrade => Upgrade}};
 upgrade(_, _, _) -> {error, not_supported}.
-
--spec 'websock_upgrade?'() -> true.
-'websock_upgrade?'() -> true.
 
 -spec inform(map(), 100..199, headers()) -> {error, not_supported}.
 inform(_, _, _) -> {error, not_supported}.

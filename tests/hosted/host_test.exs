@@ -260,7 +260,7 @@ defmodule HostTest do
 
     test "names what is above the newest tested versions, without a warning" do
       set_version(:phoenix, ~c"1.10.0-rc.1")
-      set_version(:plug, ~c"1.19.99")
+      set_version(:plug, ~c"1.21.99")
 
       for name <- [:bandit, :thousand_island, :websock_adapter],
           Application.spec(name),
@@ -541,13 +541,15 @@ defmodule HostTest do
     end
   end
 
+  takes_any_adapter = real and Application.spec(:websock_adapter, :vsn) >= ~c"0.7.1"
+
   for {adapter, taken, version} <- [
         {Bandit.HTTP2.Adapter, [], ~c"0.5.9"},
         {Plug.Adapters.Test.Conn, [Bandit.HTTP2.Adapter], ~c"0.5.9"},
         {Plug.Cowboy.Conn, [Bandit.HTTP2.Adapter], ~c"0.5.6"}
       ],
       # Only the stand-in can play an older WebSockAdapter.
-      not real or (version == ~c"0.5.9" and not Code.ensure_loaded?(WebSockAdapter.ConnAdapter)) do
+      not real or (version == ~c"0.5.9" and not takes_any_adapter) do
     test "#{inspect(adapter)} carries the request as it came (A-005, A-071, A-079)", %{collector: collector} do
       unload = fn -> for name <- @borrowed, do: {:code.purge(name), :code.delete(name), :code.purge(name)} end
       unload.()
@@ -577,8 +579,8 @@ defmodule HostTest do
     end
   end
 
-  if not real or Code.ensure_loaded?(WebSockAdapter.ConnAdapter) do
-    test "a WebSockAdapter with the public hook needs no borrowed name (A-079)", %{collector: collector} do
+  if not real or takes_any_adapter do
+    test "a WebSockAdapter that takes any adapter needs no borrowed name (A-079)", %{collector: collector} do
       for name <- @borrowed, do: {:code.purge(name), :code.delete(name), :code.purge(name)}
       set_version(:websock_adapter, ~c"0.7.2")
 

@@ -173,11 +173,11 @@ defmodule WebSockAdapter do
     {WebSockAdapter.CowboyAdapter, {handler, flags, state}, Map.put(cowboy, :idle_timeout, options[:timeout] || 60_000)}
   end
 
-  # Versions before 0.5.7 refuse the test adapter. Those after 0.6 take any adapter that says that it can upgrade.
+  # Versions before 0.5.7 refuse the test adapter. Those from 0.7.1 on take any adapter.
   defp arguments(adapter, handler, state, options) do
     testing = adapter == Plug.Adapters.Test.Conn and Application.spec(:websock_adapter, :vsn) >= ~c"0.5.7"
-    offers = Application.spec(:websock_adapter, :vsn) >= ~c"0.7" and function_exported?(adapter, :websock_upgrade?, 0)
-    if not (adapter in @bandit or testing or offers), do: raise(ArgumentError, "unknown adapter")
+    takes_any = Application.spec(:websock_adapter, :vsn) >= ~c"0.7.1"
+    if not (adapter in @bandit or testing or takes_any), do: raise(ArgumentError, "unknown adapter")
     {handler, state, options}
   end
 end
