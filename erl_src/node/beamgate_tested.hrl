@@ -1,6 +1,6 @@
 %% The newest minor version of each library that the code for applications was tested with. docs/install.md has the same.
--define(NEWEST_TESTED, [{phoenix, [1, 8]}, {plug, [1, 19]}, {bandit, [1, 12]}, {thousand_island, [1, 5]},
-                        {websock_adapter, [0, 6]}]).
+-define(NEWEST_TESTED, [{phoenix, [1, 8]}, {plug, [1, 21]}, {bandit, [1, 16]}, {thousand_island, [1, 6]},
+                        {websock_adapter, [0, 7]}]).
 
 %% Returns [] if the application is not loaded.
 -spec minor_version(atom()) -> [integer() | error].
