@@ -38,7 +38,8 @@ const AS_BANDIT = new Set([
 // These versions render no page for the exception, and Cowboy answers 500.
 if (COWBOY) DIFFERENT["connect/3 raises an exception with a status"] = { status: 410, headers: {}, body: "" };
 // A log-out closes with 1001 in the recording, and with 1000 from Phoenix 1.8.16 on.
-const VARIES_BY_RELEASE = /log[-_]out/;
+const asRecorded = (name, seen) =>
+  /log[-_]out/.test(name) ? JSON.parse(JSON.stringify(seen).replaceAll("close code=1000", "close code=1001")) : seen;
 let run, tls, own, hosted;
 
 before(async () => {
@@ -111,8 +112,7 @@ for (const [name, row] of Object.entries(rows))
     assert.notEqual(wanted, undefined, "the row has an answer");
     if (RECORD) return void (recorded[name] = wanted);
     assert.deepEqual(await play(row, hosted), DIFFERENT[name] ?? wanted);
-    if (NEWEST && !VARIES_BY_RELEASE.test(name))
-      assert.deepEqual(wanted, recorded[name], "the own endpoint answers as recorded");
+    if (NEWEST) assert.deepEqual(asRecorded(name, wanted), recorded[name], "the own endpoint answers as recorded");
   });
 
 const NO_GATEWAY = (RECORD || COWBOY) && "it needs the gateway and Bandit";
