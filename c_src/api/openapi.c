@@ -109,7 +109,7 @@ static void put_cors(const struct openapi_options *o, struct http_response *res)
 static void refuse_for_now(struct http_response *res, const char *why)
 {
     res->status = 503;
-    res->content_type = "application/json";
+    res->content_type = "application/json; charset=utf-8";
     buf_puts(&res->headers, "retry-after: 1\r\n");
     buf_printf(&res->body, "{\"code\":\"unavailable\",\"message\":\"%s\",\"can_retry\":true}", why);
 }
@@ -118,7 +118,8 @@ static void refuse_for_now(struct http_response *res, const char *why)
 static bool begin_answer(struct reader *r, const struct document *d)
 {
     const struct openapi_options *o = &r->api->o;
-    struct http_response res = {.status = 200, .content_type = "application/json", .cache_control = "no-cache"};
+    struct http_response res = {
+        .status = 200, .content_type = "application/json; charset=utf-8", .cache_control = "no-cache"};
     res.keep = !http_server_is_draining(r->server);
     put_cors(o, &res);
     if (!buf_ok(&d->text)) {

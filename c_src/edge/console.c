@@ -248,7 +248,7 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
     /* The page asks again every few seconds, and then gets what the nodes have said. */
     if (c->docs && (req->from->admin || function_docs_options(c->docs).spec_arguments))
         (void)function_docs_refresh(c->docs, NULL);
-    res->content_type = "application/json";
+    res->content_type = "application/json; charset=utf-8";
     buf_printf(out, "{%s\"sockets\":[", req->from->admin ? "\"admin\":true," : "");
     for (uint32_t i = 0; i < c->sockets_count; i++) {
         buf_puts(out, i ? "," : "");

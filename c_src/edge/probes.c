@@ -9,7 +9,7 @@ static void get_health(void *ctx, const struct http_request *req, struct http_re
 {
     (void)req;
     (void)ctx;
-    res->content_type = "application/json";
+    res->content_type = "application/json; charset=utf-8";
     buf_puts(&res->body, "{\"status\":\"ok\"}");
 }
 
@@ -21,7 +21,7 @@ static void get_ready(void *ctx, const struct http_request *req, struct http_res
     bool ready = !p->ready || p->ready(p->ctx, reason, REASON_MAX);
     if (p->explain && req->from->admin)
         p->explain(p->ctx, reason, sizeof(reason));
-    res->content_type = "application/json";
+    res->content_type = "application/json; charset=utf-8";
     res->status = ready ? 200 : 503;
     buf_printf(&res->body, "{\"status\":\"%s\"", ready ? "ready" : "not ready");
     if (reason[0]) {

@@ -18,6 +18,7 @@ const LIMIT = "key: user_id, max_requests: 2, window_ms: 600000";
 const LIMITS = `rate_limiter:
   api_limits: [{service: web, request_type: limited, ${LIMIT}}, {service: web, request_type: limited_after, ${LIMIT}}]
 limits: {connects_per_s_per_address: 10000, max_buffered_bytes: 1000000}`;
+const JSON_TYPE = "application/json; charset=utf-8";
 const EVENTS = { accept: "text/event-stream" };
 
 let run, svc, gateway;
@@ -35,6 +36,7 @@ function assertError(answer, status, message) {
   assert.equal(answer.status, status, answer.text);
   assert.ok(manual.read("http.md").includes(`| ${status} | \`${answer.json.code}\` |`), answer.text);
   assert.match(answer.json.message, message);
+  assert.equal(answer.headers["content-type"], JSON_TYPE);
   assert.equal(answer.json.request_id, answer.headers["x-request-id"]);
   assert.equal("retry-after" in answer.headers, answer.json.can_retry);
 }
@@ -73,6 +75,9 @@ describe("calls", () => {
     ["web/table", "[]", {}, 400, /must be a JSON object/],
     ["web/table", '{"a":1} x', {}, 400, /not acceptable JSON.*byte 8/],
     ["web/table", `{"a":${"[".repeat(600)}${"]".repeat(600)}}`, {}, 400, /not acceptable JSON/],
+    ["web/table", Buffer.from("\ufeff{}", "utf16le"), {}, 400, /it is UTF-16; send it as UTF-8/],
+    ["web/table", Buffer.from("\ufeff{}", "utf16le").swap16(), {}, 400, /it is UTF-16/],
+    ["web/table", Buffer.from("{}", "utf16le"), {}, 400, /UTF-16/],
     ["web/table", {}, { "connect-timeout-ms": "0" }, 400, /Connect-Timeout-Ms/],
     ["web/table?version=1.0.0", {}, { "api-version": "2.0.0" }, 400, /Api-Version/],
     ["web/flood", {}, { "idempotency-key": "k" }, 400, /stream/],
@@ -98,6 +103,11 @@ describe("calls", () => {
     it(`answers ${name} with ${status} ${message}`, async () => {
       assertError(await call(name, body, headers), status, message);
     });
+
+  it("names the charset of a result, as a controller does", async () => {
+    const answer = await call("web/text", { bytes: 3 });
+    assert.deepEqual([answer.status, answer.headers["content-type"]], [200, JSON_TYPE]);
+  });
 
   it("logs why a result cannot be sent", async () => {
     const small = await another("http_api: {path: /api}\nrequests: {max_result_bytes: 2000}");
