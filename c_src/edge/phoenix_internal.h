@@ -106,7 +106,7 @@ static inline struct slice joined_topic(const struct channel *ch)
 
 /* Returns the socket's channel for this topic, which is raw JSON, or NULL. */
 struct channel *channel_find(const struct phoenix_socket *s, struct slice topic);
-/* Adds the channel to its socket, which must have no other for that topic. */
+/* Adds the channel to its socket. If another has its topic, remove one of the two before adding a third. */
 void channel_list_add(struct channel *ch);
 /* Takes the channel out of its socket. */
 void channel_list_remove(struct channel *ch);
