@@ -647,9 +647,9 @@ guide_release() ( # NAME [PACKAGE]
     rm -rf "$guide/app/lib/guide" "$guide/$1"
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --path "$guide/$1"
 )
-last_release=$(dirname "$build")/package-1.3.0
+last_release=$(dirname "$build")/package-2.0.0
 unpack_last_release() {
-    mkdir -p "$last_release" && git -C "$here/../.." archive 16c5417c Makefile mix.exs erl_src | tar -x -C "$last_release"
+    mkdir -p "$last_release" && git -C "$here/../.." archive 1acda5e2 Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
 if wants wide; then
     unpack_last_release || die "case wide needs a git clone"
