@@ -1,7 +1,7 @@
 /*
  * phoenix_token.h: opens what Phoenix.Token.sign/4 and encrypt/4 (Plug.Crypto) make. Signed: SFMyNTY.PAYLOAD.SIGNATURE.
  * Encrypted: XCP.DATA by XChaCha20-Poly1305 since Plug.Crypto 2.0, A128GCM with a wrapped key before. The payload is
- * the external term {data, signed_at_ms, max_age_s} in each.
+ * the external term {data, signed_at_ms, max_age_s} in each, which may be compressed.
  */
 #ifndef BEAMGATE_PHOENIX_TOKEN_H
 #define BEAMGATE_PHOENIX_TOKEN_H
@@ -9,6 +9,7 @@
 #include "auth/token.h"
 
 enum { PHOENIX_TOKEN_KEY = 32, PHOENIX_TOKEN_KEY_MAX = 64, PHOENIX_TOKEN_ITERATIONS = 1000 };
+enum { PHOENIX_TOKEN_INFLATED_MAX = 64 * 1024 }; /* bytes of the term in a compressed token */
 
 struct phoenix_key {
     uint8_t bytes[PHOENIX_TOKEN_KEY_MAX];
@@ -38,8 +39,9 @@ enum token_verdict phoenix_token_verify(const struct phoenix_key *key, struct sl
 enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
                                          uint32_t max_age_s, struct buf *scratch, struct token_content *content) MUST_CHECK;
 
-/* What both do once the payload is trusted: checks the term (with its version byte), and its age. For fuzzing too. */
-enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, uint32_t max_age_s,
+/* What both do once the payload is trusted: checks the term (with its version byte), and its age. For fuzzing too.
+ * A compressed payload is replaced by the inflated one, and its buffer then has the limit that this needs. */
+enum token_verdict phoenix_token_payload(struct buf *payload, uint64_t now_ms, uint32_t max_age_s,
                                          struct token_content *content) MUST_CHECK;
 
 #endif

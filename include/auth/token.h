@@ -22,6 +22,8 @@ enum token_verdict {
     TOKEN_WRONG_AUDIENCE,
     TOKEN_WRONG_CLAIM,
     TOKEN_TOO_DEEP,    /* Its claims have more than TOKEN_DEPTH_MAX levels. */
+    TOKEN_TOO_LARGE,   /* It is compressed, and inflates beyond PHOENIX_TOKEN_INFLATED_MAX. */
+    TOKEN_LOCAL,       /* Only the VM that has signed it can read it. */
     TOKEN_LACKS_SCOPE, /* It is right in everything but a required scope. */
     TOKEN_KEYS_UNKNOWN /* It cannot be judged, because the keys of an issuer could not be fetched. */
 };

@@ -25,8 +25,8 @@ const ROWS = {
   "URL":
     [count("include/codec/http_head.h", "HTTP_TARGET_MAX"), count("include/codec/query_term.h", "QUERY_PAIRS_MAX")],
   "a client's token":
-    [KiB("include/auth/token.h", "TOKEN_MAX"), count("include/auth/token.h", "TOKEN_DEPTH_MAX"),
-      count(IDENTITY, "ROLES_MAX"), count(IDENTITY, "USER_ID_MAX")],
+    [KiB("include/auth/token.h", "TOKEN_MAX"), KiB("include/auth/phoenix_token.h", "PHOENIX_TOKEN_INFLATED_MAX"),
+      count("include/auth/token.h", "TOKEN_DEPTH_MAX"), count(IDENTITY, "ROLES_MAX"), count(IDENTITY, "USER_ID_MAX")],
   "JWT key set": [count("include/auth/jwt.h", "JWKS_KEYS_MAX"), KiB("include/auth/jwt.h", "JWKS_BYTES_MAX")],
   "the assigns that a connect function or join function returns": [KiB(IDENTITY, "ASSIGNS_MAX")],
   "messages that a client sends to a topic before the join function has answered":

@@ -5,6 +5,7 @@
  */
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <zlib.h>
 
 #include "codec/base64.h"
 #include "fuzz.h"
@@ -38,11 +39,33 @@ static void look_for_user(struct slice term)
 }
 
 /* As if the signature, or the tag, had been right: the way to the content is open. */
-static void check_content(struct slice bytes)
+static enum token_verdict open_payload(struct buf *payload)
 {
     struct token_content content;
-    if (phoenix_token_payload(bytes, 0, 0, &content) == TOKEN_OK)
+    const enum token_verdict v = phoenix_token_payload(payload, 0, 0, &content);
+    if (v == TOKEN_OK)
         look_for_user(content.data);
+    buf_fini(payload);
+    return v;
+}
+
+/* A term gets the same verdict when it is compressed. */
+static void check_content(struct slice bytes)
+{
+    enum { COMPRESSED_TAG = 80, HEAD = 6 };
+    struct buf plain = {0}, packed = {0};
+    buf_add_slice(&plain, bytes);
+    const enum token_verdict v = open_payload(&plain);
+    if (bytes.len < 2 || bytes.len - 1 > PHOENIX_TOKEN_INFLATED_MAX || bytes.ptr[1] == COMPRESSED_TAG)
+        return;
+    uLongf size = compressBound(bytes.len);
+    uint8_t *to = buf_reserve(&packed, HEAD + size);
+    assert_always(to && compress(to + HEAD, &size, (const uint8_t *)bytes.ptr + 1, bytes.len - 1) == Z_OK);
+    to[0] = (uint8_t)bytes.ptr[0];
+    to[1] = COMPRESSED_TAG;
+    put_be32(to + 2, (uint32_t)bytes.len - 1);
+    packed.len = HEAD + size;
+    assert_always(open_payload(&packed) == v);
 }
 
 static void check_base64(struct slice text)

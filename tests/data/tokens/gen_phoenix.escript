@@ -18,6 +18,16 @@ sign_bytes(Bytes, Secret, Salt) ->
 sign(Data) -> sign_bytes(term_to_binary({Data, ?AT, 86400})).
 with_age(Data, Age) -> sign_bytes(term_to_binary({Data, ?AT, Age})).
 
+%% A payload whose term has that many bytes, as `compressed: true` writes it.
+compressed(Bytes) ->
+    Payload = fun(Rights) -> {#{user_id => <<"u1">>, rights => binary:copy(<<"r">>, Rights)}, ?AT, 86400} end,
+    term_to_binary(Payload(Bytes - byte_size(without_version(term_to_binary(Payload(0))))), [compressed]).
+with_size(<<131, 80, _:32, Stream/binary>>, Size) -> <<131, 80, Size:32, Stream/binary>>.
+deflated(Term) -> <<131, 80, (byte_size(Term)):32, (zlib:compress(Term))/binary>>.
+without_version(<<131, Term/binary>>) -> Term.
+%% From OTP 26 on, `local: true` writes this tag and a hash that differs between VMs.
+local() -> <<121, 0:32, (without_version(term_to_binary({<<"u1">>, ?AT, 86400})))/binary>>.
+
 main(_) ->
     Good = sign(<<"u1">>),
     Rows = [
@@ -45,7 +55,7 @@ main(_) ->
         {content, "-", "-", 0, sign_bytes(term_to_binary(<<"u1">>))},
         {content, "-", "-", 0, sign_bytes(term_to_binary({<<"u1">>, soon, 1}))},
         {content, "-", "-", 0, sign_bytes(<<(term_to_binary({<<"u1">>, ?AT, 1}))/binary, 0>>)},
-        {content, "-", "-", 0, sign_bytes(term_to_binary({binary:copy(<<"u">>, 500), ?AT, 1}, [compressed]))},
+        {expired, "-", "-", 0, sign_bytes(term_to_binary({binary:copy(<<"u">>, 500), ?AT, 1}, [compressed]))},
         {content, "-", "-", 0, sign_bytes(<<131>>)},
         {content, "-", "-", 0, sign_bytes(<<>>)},
         {content, "-", "-", 0, sign(lists:foldl(fun(_, A) -> [A] end, [], lists:seq(1, 40)))},
@@ -59,7 +69,18 @@ main(_) ->
         {malformed, "-", "-", 0, <<Good/binary, "*">>},
         {malformed, "-", "-", 0, <<Good/binary, ".x">>},
         {malformed, "-", "-", 0, <<"SFMyNTY.">>},
-        {malformed, "-", "-", 0, <<"eyJhbGciOiJub25lIn0.e30.">>}
+        {malformed, "-", "-", 0, <<"eyJhbGciOiJub25lIn0.e30.">>},
+        {ok, "u1", "user_id", 0, sign_bytes(compressed(500))},
+        {ok, "u1", "user_id", 0, sign_bytes(compressed(65536))},
+        {large, "-", "user_id", 0, sign_bytes(compressed(65537))},
+        {content, "-", "user_id", 0, sign_bytes(with_size(compressed(500), 499))},
+        {content, "-", "user_id", 0, sign_bytes(with_size(compressed(500), 501))},
+        {content, "-", "user_id", 0, sign_bytes(cut(compressed(500), 1))},
+        {content, "-", "-", 0, sign_bytes(<<131, 80, 0>>)},
+        {content, "-", "-", 0, sign_bytes(deflated(<<>>))},
+        {content, "-", "user_id", 0, sign_bytes(deflated(without_version(compressed(500))))},
+        {local, "-", "-", 0, sign_bytes(<<131, (local())/binary>>)},
+        {local, "-", "-", 0, sign_bytes(deflated(local()))}
     ],
     ok = file:write_file("phoenix.txt",
         [io_lib:format("~s ~s ~s ~b ~s~n", [V, U, P, A, T]) || {V, U, P, A, T} <- Rows]),
@@ -138,7 +159,9 @@ encrypted() ->
         {malformed, "-", D, <<"QTEyOEdDTQ....">>},
         {malformed, "-", D, <<"QTEyOEdDTQ.">>},
         {malformed, "-", D, <<"A256GCM.", X/binary>>},
-        {malformed, "-", D, sign(<<"u1">>)}
+        {malformed, "-", D, sign(<<"u1">>)},
+        {ok, "u1", D, xcp(K, deflated(without_version(Data)))},
+        {ok, "u1", D, gcm(K, deflated(without_version(Data)))}
     ],
     ok = file:write_file("encrypted.txt",
         [io_lib:format("~s ~s ~b ~b ~s ~s~n", [V, U, L, I, M, T]) || {V, U, {M, I, L}, T} <- Rows]).

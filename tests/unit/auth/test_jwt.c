@@ -61,7 +61,7 @@ static void tokens_of_openssl_are_judged_as_the_generator_says(void **state)
             fail_msg("line %u: got %s, user %s; want %s, %s", rows, token_verdict_text(v), got, want, user);
     }
     fclose(f);
-    assert_int_equal(rows, 89);
+    assert_int_equal(rows, 93);
 }
 
 static void an_age_may_stand_for_the_expiry(void **state)

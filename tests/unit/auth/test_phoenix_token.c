@@ -36,9 +36,10 @@ static enum token_verdict verify(const char *token, const char *path, uint32_t m
 
 static enum token_verdict verdict_named(const char *name)
 {
-    static const char *const names[] = {"ok", "malformed", "signature", "content", "expired"};
+    static const char *const names[] = {"ok", "malformed", "signature", "content", "expired",
+                                        [TOKEN_TOO_LARGE] = "large", [TOKEN_LOCAL] = "local"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-        if (strcmp(name, names[i]) == 0)
+        if (names[i] && strcmp(name, names[i]) == 0)
             return (enum token_verdict)i;
     fail_msg("no verdict %s", name);
     return TOKEN_NO_MEMORY;
@@ -58,7 +59,7 @@ static void tokens_of_erlang_are_judged_as_plug_crypto_does(void **state)
             fail_msg("row %u: got %s, user %s; want %s, %s", rows, token_verdict_text(v), got, want, user);
     }
     fclose(f);
-    assert_int_equal(rows, 39);
+    assert_int_equal(rows, 50);
 }
 
 static enum token_verdict decrypt(const struct phoenix_key *with, const char *token, char *user, size_t size)
@@ -93,7 +94,7 @@ static void encrypted_tokens_of_erlang_are_judged_as_plug_crypto_does(void **sta
             fail_msg("row %u: got %s, user %s; want %s, %s", rows, token_verdict_text(v), got, want, user);
     }
     fclose(f);
-    assert_int_equal(rows, 33);
+    assert_int_equal(rows, 35);
 }
 
 static void a_rule_that_cannot_be_gives_no_key(void **state)
