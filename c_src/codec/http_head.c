@@ -14,8 +14,7 @@
 
 enum { METHOD_MAX = 16 };
 
-/* RFC 9110 section 5.6.2. */
-static bool is_token_char(unsigned char c)
+bool http_is_token_char(unsigned char c)
 {
     if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || (c >= '0' && c <= '9'))
         return true;
@@ -25,7 +24,7 @@ static bool is_token_char(unsigned char c)
 static bool is_token(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
-        if (!is_token_char((unsigned char)s.ptr[i]))
+        if (!http_is_token_char((unsigned char)s.ptr[i]))
             return false;
     }
     return s.len > 0;
@@ -152,14 +151,64 @@ static bool chop_cr(struct slice *line)
     return true;
 }
 
+/* Takes off the front what RFC 3986 calls a reg-name, which may be empty. */
+static void skip_host_name(struct slice *s)
+{
+    while (s->len) {
+        const char c = s->ptr[0];
+        const bool is_alphanumeric = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+        if (is_alphanumeric || (c && strchr(".-_~!$&'()*+,;=", c)))
+            *s = slice_drop(*s, 1);
+        else if (c == '%' && s->len >= 3 && hex_byte(s->ptr + 1) >= 0)
+            *s = slice_drop(*s, 3);
+        else
+            return;
+    }
+}
+
+/* Takes an IPv6 address off the front, with its zone and its closing bracket. */
+static bool take_address(struct slice *s)
+{
+    size_t n = 0;
+    while (n < s->len && (hex_digit(s->ptr[n]) >= 0 || s->ptr[n] == ':' || s->ptr[n] == '.'))
+        n++;
+    const bool has_colon = n && memchr(s->ptr, ':', n);
+    *s = slice_drop(*s, n);
+    if (slice_take(s, SLICE_LIT("%")))
+        skip_host_name(s);
+    return has_colon && slice_take(s, SLICE_LIT("]"));
+}
+
+/* RFC 9110 section 7.2: host[:port], where either may be empty. A proxy in front could take anything else for another
+ * site's name. */
+static bool is_authority(struct slice s)
+{
+    if (!slice_take(&s, SLICE_LIT("[")))
+        skip_host_name(&s);
+    else if (!take_address(&s))
+        return false;
+    if (s.len && !slice_take(&s, SLICE_LIT(":")))
+        return false;
+    uint32_t port = 0;
+    for (size_t i = 0; i < s.len; i++) {
+        if (s.ptr[i] < '0' || s.ptr[i] > '9')
+            return false;
+        port = port * 10 + (uint32_t)(s.ptr[i] - '0');
+        if (port > UINT16_MAX)
+            return false;
+    }
+    return true;
+}
+
 /* RFC 9112 section 3.2: a 1.1 request has one Host, an older one at most one. */
 static bool host_is_right(const struct http_head *h)
 {
     uint32_t pos = 0, hosts = 0;
     struct slice value;
-    while (http_header_next(h, "host", &pos, &value))
-        hosts++;
-    return hosts == 1 || (hosts == 0 && h->minor == 0);
+    for (; http_header_next(h, "host", &pos, &value); hosts++)
+        if (!is_authority(value))
+            return false;
+    return is_authority(h->authority) && (hosts == 1 || (hosts == 0 && h->minor == 0));
 }
 
 /* Looked at before the line is judged, and before it is complete, so that an address that is too long is called that. */
@@ -200,7 +249,7 @@ int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struc
             return err_set(e, BG_EINVAL, pos, "bare line feed");
         if (line.len == 0) {
             *used = next;
-            return host_is_right(h) ? BG_OK : err_set(e, BG_EINVAL, pos, "Host is missing or repeated");
+            return host_is_right(h) ? BG_OK : err_set(e, BG_EINVAL, pos, "Host is missing, repeated or malformed");
         }
         if (h->headers_count == HTTP_HEADERS_MAX)
             return err_set(e, BG_ELIMIT, pos, "too many headers");

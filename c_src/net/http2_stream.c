@@ -126,6 +126,8 @@ static void take_field(struct http2_stream *st, struct slice name, struct slice 
     } else if (slice_is(name, ":authority") || slice_is(name, "host")) {
         if (!st->authority.len)
             buf_add_slice(&st->authority, value);
+        else if (!slice_eq_nocase(value, buf_slice(&st->authority)))
+            put_field(&st->x.head, name, value); /* The parser refuses a second Host (RFC 9113 section 8.3.1). */
     } else if (slice_is(name, "cookie")) {
         buf_puts(&st->cookie, st->cookie.len ? "; " : "");
         buf_add_slice(&st->cookie, value);

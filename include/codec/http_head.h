@@ -7,7 +7,7 @@
 
 #include "base/buf.h"
 
-/* Bandit takes a request line and 50 headers of 10,000 bytes each. */
+/* These lie above what Bandit takes by default, but for the sum of a head's lines. */
 enum { HTTP_HEAD_MAX = 512 * 1024, HTTP_HEADERS_MAX = 100, HTTP_TARGET_MAX = 10000, HTTP_LINE_MAX = 96 * 1024 };
 
 struct http_header {
@@ -30,12 +30,14 @@ struct http_head {
 };
 
 /* Looks at the bytes received so far. 0: *h is filled and *used is the size of the head with its empty line;
- * BG_EMORE: go on reading; BG_EINVAL: no HTTP/1.x request, or HTTP/1.1 without exactly one Host;
+ * BG_EMORE: go on reading; BG_EINVAL: no HTTP/1.x request, a malformed host, or HTTP/1.1 without exactly one Host;
  * BG_ELIMIT: longer than HTTP_HEAD_MAX, more than HTTP_HEADERS_MAX headers, a header line of more than HTTP_LINE_MAX bytes,
  * or a target of more than HTTP_TARGET_MAX bytes,
  * as h->target_too_long says. Empty lines in front of a request do not count (RFC 9112 section 2.2). */
 int http_head_parse(struct slice bytes, struct http_head *h, size_t *used, struct err *e) MUST_CHECK;
 
+/* Tells whether a token, such as a method or a header's name, may have the character (RFC 9110 section 5.6.2). */
+bool http_is_token_char(unsigned char c);
 /* Reads one header line, without its CRLF. Returns false if it is malformed. */
 bool http_header_parse(struct slice line, struct http_header *out) MUST_CHECK;
 /* Without the blanks and tabs around it (OWS, RFC 9110 section 5.6.3). */

@@ -1,8 +1,10 @@
 /*
  * fuzz_chunks.c: any bytes as a chunked body. The verdict, the data and the end do not depend on how the bytes are cut,
- * and the same bytes, wrapped in chunks, come out unchanged.
+ * and the same bytes, wrapped in chunks, come out unchanged. A first line is accepted exactly if it fits the grammar.
  */
 #include "fuzz.h"
+
+#include <regex.h>
 
 #include "base/buf.h"
 #include "codec/http_chunks.h"
@@ -46,6 +48,31 @@ static void check_round_trip(struct slice body, size_t step)
     buf_fini(&coded);
 }
 
+#define BLANKS "[ \t]*"
+#define TOKEN "[-!#$%&'*+.^_`|~0-9A-Za-z]+"
+#define QUOTED "\"([^\"\\\\\x01-\x08\x0a-\x1f\x7f]|\\\\[^\x01-\x08\x0a-\x1f\x7f])*\""
+
+/* RFC 9112 section 7.1.1. Long lines are left out, since they may exceed the bound on extensions. */
+static void check_first_line(struct slice all)
+{
+    static const char pattern[] =
+        "^[0-9A-Fa-f]{1,16}(" BLANKS ";" BLANKS TOKEN "(" BLANKS "=" BLANKS "(" TOKEN "|" QUOTED "))?)*\r\n$";
+    static regex_t grammar;
+    static bool is_compiled;
+    char text[128];
+    const char *lf = memchr(all.ptr, '\n', all.len < sizeof(text) ? all.len : sizeof(text) - 1);
+    if (!lf)
+        return;
+    assert_always(is_compiled || regcomp(&grammar, pattern, REG_EXTENDED | REG_NOSUB) == 0);
+    is_compiled = true;
+    const struct slice line = slice_make(all.ptr, (size_t)(lf + 1 - all.ptr));
+    const bool fits =
+        !memchr(line.ptr, 0, line.len) && regexec(&grammar, slice_cstr(line, text, sizeof(text)), 0, NULL, 0) == 0;
+    struct outcome o = decode(line, SIZE_MAX);
+    assert_always(o.rc == (fits ? BG_EMORE : BG_EINVAL));
+    buf_fini(&o.body);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 2)
@@ -58,5 +85,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     buf_fini(&whole.body);
     buf_fini(&cut.body);
     check_round_trip(in, step);
+    check_first_line(in);
     return 0;
 }

@@ -14,6 +14,19 @@ static void check_text(struct slice bytes, struct slice s)
         assert_always((unsigned char)s.ptr[i] >= ' ' || s.ptr[i] == '\t');
 }
 
+/* No other reader may find a user, a path or a second port in a host. */
+static void check_host(struct slice host)
+{
+    const char *bracket = host.len && host.ptr[0] == '[' ? memchr(host.ptr, ']', host.len) : NULL;
+    bool is_port = false;
+    for (const char *c = host.ptr; host.len && c < slice_end(host); c++) {
+        assert_always(!strchr("/\\@?# \t", *c) && (unsigned char)*c < 0x7f);
+        assert_always(!is_port || (*c >= '0' && *c <= '9'));
+        assert_always(!bracket || c != bracket + 1 || *c == ':');
+        is_port = is_port || (*c == ':' && (!bracket || c > bracket));
+    }
+}
+
 static void check_head(struct slice bytes, const struct http_head *h)
 {
     static const char *const names[] = {"vsn", "user_id", "a"};
@@ -30,6 +43,10 @@ static void check_head(struct slice bytes, const struct http_head *h)
         check_text(bytes, h->headers[i].value);
     }
     assert_always(h->path.len > 0 && (h->path.ptr[0] == '/' || h->odd_target));
+    struct slice host;
+    for (uint32_t pos = 0; http_header_next(h, "host", &pos, &host);)
+        check_host(host);
+    check_host(h->authority);
     (void)http_header_has(h, "connection", "upgrade");
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
         struct buf out;

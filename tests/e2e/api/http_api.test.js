@@ -194,6 +194,19 @@ describe("calls", () => {
     assert.match((await socket.toArray()).join(""), /^HTTP\/1.1 200 [^]*\{"slept":50\}HTTP\/1.1 200 [^]*"b"$/);
   });
 
+  it("refuses a host or a chunk that a proxy in front could read otherwise", async () => {
+    const statusOf = async (host, extension) => {
+      const socket = net.connect(gateway.port, "127.0.0.1").setEncoding("utf8");
+      const head = `POST /api/demo/echo HTTP/1.1\r\nhost: ${host}\r\nauthorization: Bearer ${jwt("u1")}\r\n`;
+      const form = "content-type: application/json\r\ntransfer-encoding: chunked\r\nconnection: close\r\n";
+      socket.write(`${head}${form}\r\nb${extension}\r\n{"msg":"b"}\r\n0\r\n\r\n`);
+      return Number((await socket.toArray()).join("").split(" ")[1]);
+    };
+    assert.equal(await statusOf("[::1]:80", ';a="b"'), 200);
+    for (const host of ["[::1]80", "a.test/x@b"]) assert.equal(await statusOf(host, ""), 400, host);
+    assert.equal(await statusOf("a.test", ';a="b'), 400);
+  });
+
   it("refuses a body that is too long before it is sent", async () => {
     assert.equal((await call("web/table", "", { "content-length": 3000000 })).status, 413);
   });

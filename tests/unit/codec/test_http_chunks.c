@@ -41,6 +41,7 @@ static void a_body_ends_with_its_last_line(void **state)
     check("0\r\n\r\nGET", BG_OK, "", "GET");
     check("2\r\nab\r\n00A\r\n0\r\n\r\n56789\r\n0\r\n\r\n\r\n", BG_OK, "ab0\r\n\r\n56789", "\r\n");
     check("1 ;a=\"b c\";d\r\nx\r\n0;e\r\nA: b\r\nC:\r\n\r\n", BG_OK, "x", "");
+    check("1; a = \"\\\";\\\\\" ;b\t=c;d=\"\"\r\nx\r\n0\r\n\r\n", BG_OK, "x", "");
     check("5\r\nabc", BG_EMORE, "abc", "");
     check("0\r\n\r", BG_EMORE, "", "");
 }
@@ -74,6 +75,16 @@ static void what_another_reader_could_take_otherwise_is_refused(void **state)
         check(texts[i], BG_EINVAL, NULL, NULL);
 }
 
+static void an_extension_must_be_complete_at_the_end_of_its_line(void **state)
+{
+    static const char *const texts[] = {
+        "c;a=\"b\r\n", "c;a=\"b\\\"\r\n", "c;a=\"b\\\r\n", "c;a=\"b\"c\r\n", "c;a=b\"\r\n", "c;\"a\"\r\n", "c;=\r\n",
+        "c;\r\n",      "c;a=\r\n",        "c;a b\r\n",     "c;a \r\n",       "c;a=b \r\n",  "c;a=b=c\r\n", "c;a;\r\n"};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+        check(texts[i], BG_EINVAL, NULL, NULL);
+}
+
 static void extensions_and_trailers_are_bounded(void **state)
 {
     static char text[2 * HTTP_CHUNKS_EXTRA_MAX];
@@ -89,6 +100,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_body_ends_with_its_last_line),
         cmocka_unit_test(what_another_reader_could_take_otherwise_is_refused),
+        cmocka_unit_test(an_extension_must_be_complete_at_the_end_of_its_line),
         cmocka_unit_test(extensions_and_trailers_are_bounded),
     };
     return cmocka_run_group_tests_name("http_chunks", tests, NULL, NULL);

@@ -115,6 +115,32 @@ static void what_is_not_clearly_http_is_refused(void **state)
     }
 }
 
+static void assert_host(const char *host, int rc)
+{
+    char text[128];
+    struct http_head h;
+    size_t used;
+    snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nHost: %s\r\n\r\n", host);
+    if (parse(text, &h, &used) != rc)
+        fail_msg("%s", text);
+    snprintf(text, sizeof(text), "GET http://%s/a HTTP/1.1\r\nHost: x\r\n\r\n", host);
+    if (!strchr(host, '/') && parse(text, &h, &used) != rc)
+        fail_msg("%s", text);
+}
+
+static void a_host_is_a_name_or_an_address_with_a_port(void **state)
+{
+    static const char *const good[] = {"",       "a.test.", "A_b-c~:65535", "a:",         "10.0.0.1:0",       "a%2Fb",
+                                       "a,b;c=", "[::1]",   "[::1]:80",     "[::1.2.3.4]", "[fe80::1%25eth0]", "[fe80::1%eth0]:80"};
+    static const char *const bad[] = {"[::1]80", "a.test/x@b", "u@a.test", "a b",   "a\\b", "a?b",   "a#b",      "a:80:80", "::1",
+                                      "a:65536", "a:-1",       "a:8o",     "[::1",  "[]",   "[a.b]", "[::1]]:1", "a%2",     "\xc3\xa4"};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(good); i++)
+        assert_host(good[i], BG_OK);
+    for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
+        assert_host(bad[i], BG_EINVAL);
+}
+
 static void heads_are_limited(void **state)
 {
     (void)state;
@@ -260,6 +286,7 @@ int main(void)
         cmocka_unit_test(every_prefix_of_a_request_wants_more),
         cmocka_unit_test(what_is_not_clearly_http_is_refused),
         cmocka_unit_test(a_target_is_kept_as_sent_beside_its_parts),
+        cmocka_unit_test(a_host_is_a_name_or_an_address_with_a_port),
         cmocka_unit_test(heads_are_limited),
         cmocka_unit_test(query_parameters_are_decoded),
         cmocka_unit_test(a_parameter_without_room_is_none),

@@ -112,6 +112,18 @@ static void a_head_becomes_that_of_http_1_with_one_cookie(void **state)
     assert_true(w.count == 2 && heard(NGHTTP2_RST_STREAM, 5).count == 1);
 }
 
+static void a_host_must_agree_with_the_authority(void **state)
+{
+    (void)state;
+    request(1, END | WHOLE, "GET", "/", "host=X");
+    request(3, END | WHOLE, "GET", "/other", "host=y");
+    flush();
+    WAIT_FOR(heard(NGHTTP2_DATA, 3).flags == END);
+    assert_int_equal(heard(NGHTTP2_HEADERS, 3).last[0], 0x8c); /* the status 400 in HPACK's static table */
+    assert_int_equal(w.count, 1);
+    assert_slice_is(buf_slice(&w.head), "GET /|host=x");
+}
+
 static void other_routes_get_whole_bodies_within_their_limit(void **state)
 {
     static const char zeros[101];
@@ -512,6 +524,7 @@ int main(void)
 #define CASE(name) cmocka_unit_test_setup_teardown(name, greet, stop)
     const struct CMUnitTest tests[] = {
         CASE(a_head_becomes_that_of_http_1_with_one_cookie),
+        CASE(a_host_must_agree_with_the_authority),
         CASE(other_routes_get_whole_bodies_within_their_limit),
         CASE(requests_that_are_reset_at_once_never_start),
         CASE(a_reset_stream_counts_until_its_handler_is_done),
