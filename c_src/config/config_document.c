@@ -218,6 +218,8 @@ static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slic
         {"did not find expected node", " (inside [ ] and { }, a value that begins with a colon needs quotes)"},
         {"did not find expected ','", " (a missing bracket? inside [ ] and { }, ${NAME} needs quotes)"},
         {"expected alphabetic or numeric", " (a value that begins with * or & needs quotes)"},
+        {"invalid Unicode character escape",
+         " (write an emoji itself, not as two \\u escapes; Python's json.dump needs ensure_ascii=False)"},
         {"control characters", " (save the file as UTF-8)"},
         {"UTF-", " (save the file as UTF-8)"},
     };

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "presence_replica_internal.h"
 
 enum {
@@ -395,8 +396,16 @@ static void take_value(struct presence_replica *r, struct other *n, uint64_t clo
         p->seen = r->seen;
     if (p || clock <= n->clock || holding_add(r, &n->has, &n->has.all, clock, value, &rc))
         return;
-    n->partial = n->partial || rc != BG_EINVAL;
+    const struct slice topic = presence_value_topic(value);
+    if (rc == BG_EINVAL) {
+        log_limited(LOG_WARNING, "pubsub", "a presence is not shown, since its key is no text or it has no phx_ref",
+                    "topic=%s hint=\"give Presence.track a key that is a string in UTF-8, an atom or a number\"",
+                    log_text(topic));
+        return;
+    }
+    n->partial = true;
     r->o.budget->refused++;
+    presence_log_no_room(r->o.budget, topic);
 }
 
 /* A tag without a value has left (T-033). */

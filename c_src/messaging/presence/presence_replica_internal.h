@@ -59,6 +59,8 @@ struct presence_replica {
 int presence_check_value(struct slice value) MUST_CHECK;
 void holding_init(struct holding *h);
 struct presence *holding_get(const struct holding *h, uint64_t clock);
+/* Returns the topic of a value that has passed presence_check_value(). */
+struct slice presence_value_topic(struct slice value);
 /* Somebody joins, and stands behind the others in among. NULL: with *rc BG_EINVAL, no client can be told of it; BG_ELIMIT
  * or BG_ENOMEM. */
 struct presence *holding_add(struct presence_replica *r, struct holding *h, struct list *among, uint64_t clock,

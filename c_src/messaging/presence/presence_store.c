@@ -4,6 +4,7 @@
  */
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "codec/json.h"
 #include "codec/transcode.h"
 #include "presence_replica_internal.h"
@@ -58,6 +59,18 @@ int presence_check_value(struct slice value)
 {
     struct fields f;
     return read_fields(value, &f);
+}
+
+struct slice presence_value_topic(struct slice value)
+{
+    struct fields f;
+    return read_fields(value, &f) == BG_OK ? f.topic : SLICE_NONE;
+}
+
+void presence_log_no_room(const struct presence_budget *b, struct slice topic)
+{
+    log_limited(LOG_WARNING, "pubsub", "no room for a presence, which is not shown",
+                "topic=%s bytes=%zu hint=\"raise limits.max_presence_bytes\"", log_text(topic), b->bytes);
 }
 
 struct slice presence_node(const struct presence *p)
