@@ -10,7 +10,7 @@
  *   |       |-- the node of its key has not been heard from -----------> KEY -----+
  *   |       v                                                                     |
  *   +--> offer the call to a node                                                 |
- *   |       |-- the node boots, and the call is acknowledged ----------> OUTAGE --+
+ *   |       |-- the node boots ----------------------------------------> OUTAGE --+
  *   |       |-- earlier calls have waited, and must go first ----------> BEHIND --+
  *   |       |-- the node takes the call: it is sent                               |
  *   |       v                                                                     |
@@ -31,7 +31,8 @@
  *   ROOM     a pause of 250 ms                          when its client would hear a refusal
  *
  * NEWS lasts up to 5 s if the node of the call's key is connected, but has not answered yet. A call is acknowledged
- * when its client has been told that it was accepted, as async and none calls and streams are before they run.
+ * when its client has been told that it was accepted, as async and none calls and streams are before they run. Only
+ * the first two wait in OUTAGE for 30 s. Other calls wait there only for a boot, until the node is 10 s old.
  *
  * A state has one or more reasons (enum awaited), which the log and the metrics name.
  */
@@ -94,6 +95,9 @@ enum clearance {
 /* Decides whether the call may be sent to this node now. If not, the call either waits, in OUTAGE or BEHIND, or is to
  * be refused. */
 enum clearance node_wait_clear(struct request *r, struct slice node);
+/* The same for a call whose client awaits an answer, as far as the node's boot is concerned (E-175). node_wait_clear()
+ * includes it, so call this only before a hook or a callback. */
+enum clearance node_wait_for_short_boot(struct request *r, struct slice node);
 extern const struct failure node_wait_backlog_first;
 extern const struct failure node_wait_no_node;
 

@@ -20,6 +20,7 @@ struct node_waits {
     struct list due_clients; /* the client queues that have work to do */
     struct timer timer;      /* armed while there is any queue */
     uint64_t next_look_us;
+    uint64_t news_us;      /* when there was last news of any node */
     uint64_t closed_us;    /* when a connection to a node was last closed */
     uint64_t stop_us;      /* during a shutdown, the deadline for calls that wait for any node; otherwise 0 */
     uint64_t boot_stop_us; /* during a shutdown, the deadline for calls that wait for a booting node */

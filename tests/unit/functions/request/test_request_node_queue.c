@@ -4,6 +4,7 @@
 #include "route_rig.h"
 
 #include "caught_log.h"
+#include "functions/routes/unknown_nodes.h"
 #include "functions/rules/breaker.h"
 
 #define ONE "nodes: [:a@h], timeout: 20000"
@@ -15,6 +16,7 @@
 #define running_are(keys) assert_string_equal(running(), keys)
 
 enum { UNKNOWN_MS = 5000, CATCH_UP_MS = 5000, NODELESS_MS = 30000, LOOK_MS = 250, STOP_MS = 2000, LINK_MS = 2000 };
+enum { SHORT_BOOT_MS = 10000 };
 
 /* Returns the arguments of the open calls in the order of their sending, each below 10. */
 static const char *running(void)
@@ -165,6 +167,66 @@ static void an_open_breaker_refuses_an_async_call_before_its_acknowledgement(voi
     assert_int_equal(breakers_open(gateway_breakers(world.gw)), 1);
     assert_false(is_acknowledged(2));
     assert_int_equal(lost(), 0);
+}
+
+static void a_node_that_stops_counts_as_gone(void **state)
+{
+    (void)state;
+    offers('a', 1, ONE ASYNC);
+    pass_ms(UNKNOWN_MS);
+    states[0] =
+        (struct node_state){NODE_RANK_AWAY, 1, 'a', .is_connected = true, .is_known = true, .is_stopping = true};
+    world.up[0] = "b@h";
+    assert_false(is_acknowledged(1));
+    assert_int_equal(refusals(), 1);
+    assert_int_equal(lost(), 0);
+}
+
+static unsigned hastened;
+
+static void count_hastened(void *ctx, struct slice node)
+{
+    (void)ctx;
+    hastened += slice_is(node, "a@h");
+}
+
+static void ignore_dial(void *ctx, struct slice node)
+{
+    (void)ctx, (void)node;
+}
+
+static void add_no_node(void *ctx, struct slice name, struct node_join *join)
+{
+    (void)ctx, (void)name, (void)join;
+}
+
+static void adjust_with_dials(struct gateway_options *o)
+{
+    static const struct dial_ops dials = {ignore_dial, count_hastened, add_no_node};
+    rig_adjust(o);
+    o->dials = &dials;
+}
+
+static int setup_with_dials(void **state)
+{
+    (void)state;
+    fake_world_init(&world, adjust_with_dials);
+    service = offer_service_open(&store, SLICE_LIT("svc"));
+    set_linked('a', NODE_RANK_READY);
+    return 0;
+}
+
+static void a_refused_async_call_hastens_the_dial(void **state)
+{
+    (void)state;
+    offers('a', 1, ONE ASYNC);
+    pass_ms(UNKNOWN_MS);
+    assert_true(is_acknowledged(1));
+    end_one();
+    is_down('a');
+    assert_int_equal(hastened, 0);
+    assert_false(is_acknowledged(2));
+    assert_true(hastened > 0);
 }
 
 static void an_async_call_with_a_retry_is_acknowledged_without_a_node(void **state)
@@ -490,6 +552,73 @@ static void meanwhile_only_that_clients_sync_calls_are_refused(void **state)
     world.session.user_id = SLICE_LIT("u2");
     ask_sync(3);
     running_are("3");
+}
+
+static void boots_at_age(int64_t age_ms)
+{
+    states[0] = (struct node_state){
+        NODE_RANK_BOOTING, 1, (uint64_t)(clock_wall_us() - age_ms * 1000), .is_connected = true, .is_known = true,
+        .is_booting = true};
+    gateway_links_changed(world.gw);
+}
+
+static void a_clients_sync_calls_wait_for_a_short_boot(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(0);
+    ask_sync(1);
+    ask_sync(2);
+    pass_ms(1000);
+    running_are("");
+    has_started('a');
+    running_are("12");
+    assert_int_equal(fake_waited_us(&world, "boot"), 2000000);
+}
+
+static void a_node_that_is_ten_seconds_old_gets_them(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(SHORT_BOOT_MS);
+    ask_sync(1);
+    running_are("1");
+}
+
+static void a_node_whose_clock_is_ahead_holds_a_call_for_ten_seconds(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(-3600000);
+    ask_sync(1);
+    pass_ms(SHORT_BOOT_MS - 1);
+    running_are("");
+    pass_ms(1);
+    running_are("1");
+}
+
+/* Without limits, the rig's channel has no asker, like a caller by rpc. */
+static void a_call_by_rpc_does_not_wait_for_a_boot(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(0);
+    ask_sync(1);
+    running_are("1");
+}
+
+static void a_sync_call_without_room_to_wait_for_a_boot_is_refused(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(0);
+    for (unsigned key = 1; key <= 6; key++)
+        ask_sync(key);
+    gateway_links_changed(world.gw);
+    running_are("");
+    assert_int_equal(refusals(), 3);
+    has_started('a');
+    running_are("123");
 }
 
 static void at_its_deadline_a_call_goes_to_the_booting_node(void **state)
@@ -819,6 +948,8 @@ int main(void)
         RIG_TEST(an_async_call_that_no_node_can_take_is_refused_before_its_acknowledgement),
         cmocka_unit_test_setup_teardown(an_open_breaker_refuses_an_async_call_before_its_acknowledgement,
                                         setup_with_breaker, rig_teardown),
+        RIG_TEST(a_node_that_stops_counts_as_gone),
+        cmocka_unit_test_setup_teardown(a_refused_async_call_hastens_the_dial, setup_with_dials, rig_teardown),
         RIG_TEST(an_async_call_with_a_retry_is_acknowledged_without_a_node),
         RIG_TEST(a_clients_calls_catch_up_one_at_a_time_and_in_order),
         RIG_TEST(later_sync_calls_wait_for_those_and_not_for_each_other),
@@ -839,6 +970,13 @@ int main(void)
         RIG_TEST(meanwhile_only_that_clients_sync_calls_are_refused),
         RIG_TEST(an_http_caller_is_acknowledged_when_its_call_is_sent),
         RIG_TEST(an_http_caller_hears_that_its_call_is_given_up),
+        cmocka_unit_test_setup_teardown(a_clients_sync_calls_wait_for_a_short_boot, setup_with_limits, rig_teardown),
+        cmocka_unit_test_setup_teardown(a_node_that_is_ten_seconds_old_gets_them, setup_with_limits, rig_teardown),
+        cmocka_unit_test_setup_teardown(a_node_whose_clock_is_ahead_holds_a_call_for_ten_seconds, setup_with_limits,
+                                        rig_teardown),
+        RIG_TEST(a_call_by_rpc_does_not_wait_for_a_boot),
+        cmocka_unit_test_setup_teardown(a_sync_call_without_room_to_wait_for_a_boot_is_refused, setup_with_limits,
+                                        rig_teardown),
         RIG_TEST(at_its_deadline_a_call_goes_to_the_booting_node),
         cmocka_unit_test_setup_teardown(a_call_without_room_to_wait_is_refused_before_its_acknowledgement,
                                         setup_with_short_queue, rig_teardown),

@@ -61,6 +61,35 @@ static void one_question_stands_for_all_calls_of_a_module(void **state)
     }
 }
 
+/* The first node may answer before or after the second has said that it lacks the function. */
+static void a_first_call_goes_back_to_the_node_that_it_has_passed_over(void **state)
+{
+    struct fake_world *w = *state;
+    w->up[1] = "old@h";
+    fake_function(w, "f", ", nodes: [:new@h, :old@h], choose_node_mode: :round_robin");
+    for (int round = 0; round < 4; round++) {
+        const bool answers_first = round / 2;
+        const uint32_t first = w->calls;
+        gateway_node_up(w->gw, SLICE_LIT(NODE));
+        fake_request(w, "1", ASK("f"));
+        for (uint32_t i = first; i < w->calls; i++) {
+            const struct fake_call *c = &w->call[i % FAKE_CALLS];
+            const struct fake_call *next = &w->call[(i + 1) % FAKE_CALLS];
+            const bool is_question = strcmp(c->function, "code:ensure_loaded") == 0;
+            if (is_question && !answers_first && i + 1 < w->calls && next->open)
+                fake_answer(w, i + 1, CALL_EXIT, "{:undef, [{M, :f, 0, []}]}");
+            if (is_question)
+                fake_answer(w, i, CALL_RETURN, "{:module, M}");
+            else if (c->open && strcmp(c->node, NODE) == 0)
+                fake_answer(w, i, CALL_RETURN, "1");
+            else if (c->open)
+                fake_answer(w, i, CALL_EXIT, "{:undef, [{M, :f, 0, []}]}");
+        }
+        assert_int_equal(gateway_in_flight(w->gw), 0);
+        assert_non_null(strstr(w->frame[w->frames - 2], "\"success\":true"));
+    }
+}
+
 /* A node that lacks a module is asked again once a second, for as long as it takes; nobody waits for that. */
 static void a_module_that_the_node_lacks_is_not_called(void **state)
 {
@@ -192,6 +221,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(one_question_stands_for_all_calls_of_a_module),
+        TEST(a_first_call_goes_back_to_the_node_that_it_has_passed_over),
         TEST(a_module_that_the_node_lacks_is_not_called),
         TEST(a_node_that_searches_slowly_gets_longer_pauses),
         TEST(another_node_is_called_meanwhile),
