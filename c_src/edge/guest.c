@@ -102,6 +102,17 @@ static enum app_request_kind wish_of(const struct upgrade *up)
     return up->key.len ? APP_WEBSOCKET : APP_FORWARD;
 }
 
+/* A client that numbers its messages takes a 503 for a lost answer, and asks again. So it is told that its session has
+ * ended, in Phoenix's way (A-022). */
+static void refuse_ended_session(const struct guests *gs, const struct http_head *h, struct http_response *res)
+{
+    struct poll_number number;
+    bool is_numbered =
+        poll_number_read(h->query, slice_is(h->method, "GET") ? POLL_GET : POLL_POST, &number) && number.is_given;
+    if (is_numbered && gs->ops->polls(gs->ops->ctx, h) == APP_POLL_ENDED)
+        http_poll_answer(res, 410);
+}
+
 void edge_ask_app(struct edge *ed, const struct http_head *h, const struct client_source *from,
                   struct http_response *res)
 {
@@ -120,6 +131,7 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
     if (ticket == HANDLE_NONE || w->asked == HANDLE_NONE) {
         slots_remove(&gs->waiting, ticket);
         free(w);
+        refuse_ended_session(gs, h, res);
         return;
     }
     char *at = w->key;

@@ -4,6 +4,7 @@
  * A session begins with the first request of a client and lives as long as it fetches: while a fetch waits, and 1.5
  * windows longer (L-044). Nothing is lost on the way as far as we can know (L-043): messages leave the queue with an
  * answer, and an answer that the client's connection does not take comes back, to be the answer to the next fetch.
+ * If the client numbers its messages, each answer is kept until a fetch acknowledges it (L-091).
  *
  * Messages that a client sends are taken within the same rates as those of a WebSocket. Where that has to wait, so does
  * the request that brought them, and those that came later wait behind it.
@@ -11,19 +12,20 @@
  * Whatever is over for a client (no such session, closed, drained) is a status that makes every version of phoenix.js
  * connect and join again: 500 for who fetches (L-033), 410 for who sends (L-051).
  *
- * Invariants: at most one fetch waits, and at most one answer is under way. A session is freed at the end of a turn or
- * by its timer, never from within somebody's transport_frame_end().
+ * Invariants: at most one fetch waits, and at most one answer is under way or kept. A session is freed at the end of a
+ * turn or by its timer, never from within somebody's transport_frame_end().
  */
 #include "edge/long_poll.h"
 
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "base/outcomes.h"
 #include "base/blob.h"
+#include "base/outcomes.h"
 #include "base/slots.h"
 #include "codec/base64.h"
 #include "edge/upgrade.h"
+#include "kept_answer.h"
 #include "net/throttle.h"
 
 enum {
@@ -33,21 +35,27 @@ enum {
     TURN_LINES = 64
 };
 #define CLOSING_US UINT64_C(3000000) /* for a client to fetch what is left */
-#define RECALLING (~(handle_t)0) /* Another gateway may yet give an answer back, so no other one goes out. */
+#define RECALLING (~(handle_t)0)     /* Another gateway may yet give an answer back, so no other one goes out. */
+
+/* Whether the client numbers its messages. The first request with the session's token decides (L-096). */
+enum numbering { NUMBERING_UNKNOWN, UNNUMBERED, NUMBERED };
 
 struct poller {
     struct transport t;
     struct long_polls *all;
     const struct socket_config *config;
     handle_t self;
-    handle_t fetch;          /* the request that waits for messages */
-    handle_t answered;       /* the one whose answer is under way, or RECALLING */
-    struct client_buf *back; /* an answer that did not arrive */
+    handle_t fetch;           /* the request that waits for messages */
+    handle_t answered;        /* the one whose answer is under way, or RECALLING */
+    struct kept_answer *kept; /* the answer to the next fetch, unless that acknowledges it */
     struct client_buf *begun; /* one that ends within a long message; its `open` is the type of that */
     struct timer timer;      /* the end of the window while a fetch waits, else that of the session */
     struct throttle throttle;
     struct token_bucket fetches;
-    struct sends *sends; /* NULL: none wait */
+    struct sends *sends;       /* NULL: none wait */
+    struct poll_counts counts; /* only of a NUMBERED session */
+    uint32_t gathered;         /* whole messages in the answer that is being made */
+    uint8_t numbering;         /* enum numbering */
     uint8_t secret[POLL_SECRET];
     uint8_t mac[POLL_MAC];
 };
@@ -62,8 +70,10 @@ struct sends {
 struct send {
     struct list node;
     handle_t client;
-    size_t at;   /* as far as its body has been taken */
-    size_t kept; /* of a body that came from another gateway, which counts here, too */
+    size_t at;                /* as far as its body has been taken */
+    size_t kept;              /* of a body that came from another gateway, which counts here, too */
+    struct poll_number first; /* of its messages */
+    uint32_t count;           /* of those that have been taken or skipped */
     bool lines;
 };
 
@@ -74,7 +84,7 @@ struct long_polls {
     uint32_t waiting; /* sessions whose fetch is held here */
 };
 
-_Static_assert(sizeof(struct poller) <= 368, "with its socket and a held request it costs no more than two WebSockets");
+_Static_assert(sizeof(struct poller) <= 408, "with its socket and a held request it costs no more than two WebSockets");
 
 static struct poller *poller_of(struct transport *t)
 {
@@ -108,12 +118,22 @@ static void set_fetch(struct poller *s, handle_t client)
     s->fetch = client;
 }
 
-static void answer_status(struct poller *s, handle_t client, unsigned status)
+/* By `seq` a client sees that the number of its POST has reached the session (L-093). */
+static void put_status(struct http_response *res, unsigned status, struct poll_number seq)
+{
+    http_poll_answer(res, status);
+    if (status != 200 || !seq.is_given)
+        return;
+    buf_reset(&res->body);
+    buf_printf(&res->body, "{\"status\":200,\"seq\":%llu}", (unsigned long long)seq.value);
+}
+
+static void answer_status(struct poller *s, handle_t client, unsigned status, struct poll_number seq)
 {
     struct http_response res = {0};
     if (client == HANDLE_NONE)
         return;
-    http_poll_answer(&res, status);
+    put_status(&res, status, seq);
     release(s, client, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
@@ -137,7 +157,7 @@ static void send_end(struct poller *s, struct send *send, unsigned status)
 {
     list_remove(&send->node);
     keep_bytes(s, 0 - send->kept);
-    answer_status(s, send->client, status);
+    answer_status(s, send->client, status, send->first);
     free(send);
 }
 
@@ -158,15 +178,40 @@ static void poller_free(struct poller *s)
     slots_remove(&s->all->sessions, s->self);
     metric_dec(s->t.shared->o.metrics, METRIC_CLIENT_POLLING);
     set_fetch(s, HANDLE_NONE);
-    answer_status(s, client, 500);
+    answer_status(s, client, 500, (struct poll_number){0});
     end_sends(s);
     if (poll_is_far(s->answered))
         poll_far_forget(s->all->forwards, s->answered);
     timer_disarm(timers_of(s), &s->timer);
-    client_buf_put(&s->t.shared->bufs, &s->back);
+    kept_answer_drop(&s->kept);
     client_buf_put(&s->t.shared->bufs, &s->begun);
     transport_gone(&s->t);
     free(s);
+}
+
+/* Messages are lost, so the session ends. Those that wait are dropped: the client must see nothing behind the gap. */
+static void end_with_loss(struct poller *s)
+{
+    transport_close(&s->t, CLOSE_SERVER_ERROR);
+    client_buf_put(&s->t.shared->bufs, &s->t.out);
+    kept_answer_drop(&s->kept);
+    client_buf_put(&s->t.shared->bufs, &s->begun);
+    transport_want_flush(&s->t);
+}
+
+/* Ends the session if a request is not of its kind, since that may be a copy which has lost its number (L-096). */
+static bool keeps_numbering(struct poller *s, struct poll_number number)
+{
+    enum numbering shown = number.is_given ? NUMBERED : UNNUMBERED;
+    if (s->numbering == NUMBERING_UNKNOWN)
+        s->numbering = (uint8_t)shown;
+    if (s->numbering == shown)
+        return true;
+    if (s->t.state == TRANSPORT_OPEN)
+        log_limited(LOG_WARNING, "edge", "only some requests of a polling client have numbers, closing",
+                    "conn=%u hint=\"gateways before 3.0 do not pass the numbers on; upgrade all gateways\"", s->t.id);
+    end_with_loss(s);
+    return false;
 }
 
 /* --- fetching ----------------------------------------------------------------------------------------------------- */
@@ -191,6 +236,12 @@ static void put_answer_begin(struct buf *out, const struct poller *s, unsigned s
     buf_printf(out, "{\"status\":%u,\"token\":\"", status);
     put_token(out, s);
     buf_puts(out, "\",\"messages\":[");
+}
+
+/* last is the number of the answer's last message, or else of the last one that the client has (L-090). */
+static void put_answer_end(struct buf *out, const struct poller *s, uint64_t last)
+{
+    poll_answer_end(out, (struct poll_number){.value = last, .is_given = s->numbering != UNNUMBERED});
 }
 
 /* JSON in JSON. A piece may end within a character, so bytes are looked at, not text. */
@@ -227,9 +278,10 @@ static void put_base64(struct buf *out, const uint8_t *p, size_t n)
 
 /* Appends whole frames of our own, as they would go over a WebSocket, as elements of a list (L-011, L-060). A message
  * may be in several fragments (RFC 6455 section 5.4): *open is the type of one that has begun, else 0. Control frames
- * are left out. */
-static void put_frames(struct buf *out, struct slice frames, int *open)
+ * are left out. Returns how many messages have ended. */
+static uint32_t put_frames(struct buf *out, struct slice frames, int *open)
 {
+    uint32_t ended = 0;
     const uint8_t *p = (const uint8_t *)frames.ptr, *end = p + frames.len;
     while (p < end) {
         size_t len = p[1] < 126 ? p[1] : p[1] == 126 ? get_be16(p + 2) : (size_t)get_be64(p + 2);
@@ -244,10 +296,12 @@ static void put_frames(struct buf *out, struct slice frames, int *open)
             (type == FRAME_TEXT ? put_escaped : put_base64)(out, payload, len);
             if (last)
                 buf_puts(out, type == FRAME_TEXT ? "\"" : "\"}");
+            ended += last;
         }
         *open = last ? 0 : type;
         p = payload + len;
     }
+    return ended;
 }
 
 /* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for put_frames(). */
@@ -258,7 +312,7 @@ static int put_messages(struct poller *s, struct buf *out, int open)
     bool resumes = open != 0;
     while (queue && client_buf_left(queue) && taken < ANSWER_BYTES && (open || !resumes)) {
         struct slice frames = client_buf_next(&s->t.shared->bufs, queue, CLIENT_BUF_CHUNK);
-        put_frames(out, frames, &open);
+        s->gathered += put_frames(out, frames, &open);
         client_buf_sent(queue, frames.len);
         taken += frames.len;
     }
@@ -299,16 +353,54 @@ static bool put_answer(struct poller *s, struct buf *body)
     }
     client_buf_put(&s->t.shared->bufs, &s->begun);
     open = put_messages(s, body, open);
-    if (open && buf_ok(body))
+    if (open && buf_ok(body)) {
         keep_begun(s, body, open);
-    else
-        buf_puts(body, "]}");
-    return !s->begun;
+        return !s->begun;
+    }
+    s->counts.sent += s->gathered;
+    s->gathered = 0;
+    put_answer_end(body, s, s->counts.sent);
+    return true;
 }
 
 static bool has_messages(const struct poller *s)
 {
-    return s->back || s->t.out;
+    return s->kept || s->t.out;
+}
+
+/* An answer that has probably arrived is only forgotten. The session ends if its client asks for it after all. */
+static void on_kept_over_budget(struct unsent_reader *reader)
+{
+    const struct kept_answer *kept = container_of(reader, struct kept_answer, reader);
+    struct poller *s = poller_of(kept->of);
+    if (!transport_refused(&s->t, LIMIT_UNSENT))
+        return;
+    if (kept->is_missed)
+        end_with_loss(s);
+    else
+        kept_answer_drop(&s->kept);
+}
+
+static const struct unsent_ops kept_ops = {.close = on_kept_over_budget};
+
+/* Gives res the kept answer, or else a new one. Returns false if that goes on in a later turn. */
+static bool fill_with_messages(struct poller *s, struct http_response *res)
+{
+    if (s->kept) {
+        struct slice all = s->kept->body->bytes;
+        res->large = blob_keep(s->kept->body, &all);
+        s->kept->is_missed = false;
+        if (s->numbering != NUMBERED)
+            kept_answer_drop(&s->kept);
+        return true;
+    }
+    if (!put_answer(s, &res->body))
+        return false;
+    if (s->numbering == NUMBERED || res->body.len > ANSWER_BYTES)
+        res->large = blob_take(&res->body);
+    if (s->numbering == NUMBERED)
+        s->kept = kept_answer_new(&s->t, res->large, &kept_ops);
+    return true;
 }
 
 /* Answers the fetch that waits: with what there is, or with nothing. */
@@ -318,13 +410,10 @@ static void answer_fetch(struct poller *s, bool messages)
     handle_t client = s->fetch;
     http_poll_answer(&res, 200);
     buf_reset(&res.body);
-    if (messages && s->back) {
-        buf_add_slice(&res.body, buf_slice(&s->back->b));
-        client_buf_put(&s->t.shared->bufs, &s->back);
-    } else if (!messages) {
+    if (!messages) {
         put_answer_begin(&res.body, s, 204);
-        buf_puts(&res.body, "]}");
-    } else if (!put_answer(s, &res.body)) {
+        put_answer_end(&res.body, s, s->counts.acknowledged);
+    } else if (!fill_with_messages(s, &res)) {
         buf_fini(&res.headers);
         buf_fini(&res.body);
         return;
@@ -333,51 +422,34 @@ static void answer_fetch(struct poller *s, bool messages)
     set_fetch(s, HANDLE_NONE);
     arm_life(s);
     if (buf_ok(&res.body)) {
-        if (res.body.len > ANSWER_BYTES)
-            res.large = blob_take(&res.body);
         release(s, client, &res);
-        blob_unref(res.large);
     } else { /* they are lost: the client begins anew */
-        answer_status(s, client, 500);
+        answer_status(s, client, 500, (struct poll_number){0});
         transport_close(&s->t, CLOSE_SERVER_ERROR);
     }
+    blob_unref(res.large);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }
 
-/* Messages are lost, so the session ends. Those that wait are dropped: the client must see nothing behind the gap. */
-static void end_with_loss(struct poller *s)
-{
-    transport_close(&s->t, CLOSE_SERVER_ERROR);
-    client_buf_put(&s->t.shared->bufs, &s->t.out);
-    client_buf_put(&s->t.shared->bufs, &s->back);
-    client_buf_put(&s->t.shared->bufs, &s->begun);
-    transport_want_flush(&s->t);
-}
-
-static void on_back_over_budget(struct unsent_reader *reader)
-{
-    struct transport *t = container_of(reader, struct client_buf, reader)->of;
-    if (transport_refused(t, LIMIT_UNSENT))
-        end_with_loss(container_of(t, struct poller, t));
-}
-
-/* An answer that did not arrive is for the next fetch. */
+/* An answer did not arrive, so it is for the next fetch. It is empty if it has been lost between two gateways. A
+ * session with numbers has its own copy, and its next fetch tells what is missing. */
 static void take_back(struct poller *s, struct slice answer)
 {
-    static const struct unsent_ops ops = {.close = on_back_over_budget};
-    struct client_bufs *bufs = &s->t.shared->bufs;
-    if (!s->back)
-        s->back = client_buf_get(bufs, 0);
-    if (!s->back || s->back->b.len) { /* no memory; or a second one: their order is lost */
+    if (s->numbering == NUMBERED) {
+        if (s->kept)
+            s->kept->is_missed = true;
+        return;
+    }
+    struct blob *body = answer.len && !s->kept ? blob_keep(NULL, &answer) : NULL;
+    struct kept_answer *kept = kept_answer_new(&s->t, body, &kept_ops);
+    blob_unref(body);
+    if (!kept) { /* it is lost; or no memory; or a second one: their order is lost */
         end_with_loss(s);
         return;
     }
-    s->back->asker = s->t.asker;
-    buf_add_slice(&s->back->b, answer);
-    client_buf_count(bufs, s->back);
-    s->back->of = &s->t;
-    client_buf_watch(bufs, s->back, &ops);
+    s->kept = kept;
+    kept->is_missed = true;
     if (s->fetch != HANDLE_NONE)
         transport_want_flush(&s->t);
 }
@@ -423,8 +495,36 @@ static void recall_answer(struct poller *s)
         s->answered = poll_far_recall(s->all->forwards, s->answered) ? RECALLING : HANDLE_NONE;
 }
 
-/* client asks for messages. One that does so without end is no client. */
-static void fetch(struct poller *s, handle_t client)
+/* The gateway that has passed the last answer on need not be asked about it. */
+static void forget_answer(struct poller *s)
+{
+    kept_answer_drop(&s->kept);
+    if (!poll_is_far(s->answered) || s->answered == RECALLING)
+        return;
+    poll_far_forget(s->all->forwards, s->answered);
+    s->answered = HANDLE_NONE;
+}
+
+/* Takes the number of a fetch. Returns false if the fetch is refused (L-091, L-092). */
+static bool take_ack(struct poller *s, struct poll_number ack)
+{
+    if (!keeps_numbering(s, ack))
+        return false;
+    if (!ack.is_given)
+        return true;
+    enum poll_receipt receipt = poll_counts_acknowledge(&s->counts, ack.value);
+    bool can_repeat = receipt == POLL_MISSED && s->kept;
+    if (receipt == POLL_ARRIVED)
+        forget_answer(s);
+    else if (can_repeat)
+        s->kept->is_missed = true;
+    else if (receipt != POLL_STRAY)
+        end_with_loss(s);
+    return receipt == POLL_ARRIVED || can_repeat;
+}
+
+/* client asks for messages. One that does so without end is no client. One that resumes waits for none (L-094). */
+static void fetch(struct poller *s, handle_t client, bool resumes)
 {
     const struct token_rate *rate = &s->t.shared->o.limits->rate[LIMIT_MESSAGES];
     if (!token_bucket_try(&s->fetches, rate, timers_of(s)->now_us) && transport_refused(&s->t, LIMIT_FLOOD))
@@ -433,28 +533,32 @@ static void fetch(struct poller *s, handle_t client)
     if (s->fetch != HANDLE_NONE)
         answer_fetch(s, false);
     set_fetch(s, client);
-    timer_arm_in(timers_of(s), &s->timer, (uint64_t)s->config->poll_ms * 1000);
-    if (has_messages(s) || s->t.state != TRANSPORT_OPEN)
+    bool has_news = has_messages(s) || s->t.state != TRANSPORT_OPEN;
+    timer_arm_in(timers_of(s), &s->timer, resumes && !has_news ? 0 : (uint64_t)s->config->poll_ms * 1000);
+    if (has_news)
         transport_want_flush(&s->t);
     else
         s->t.shared->o.handlers.caught_up(s->t.socket);
 }
 
 void long_poll_fetch(struct long_polls *all, const struct socket_config *config, const struct poll_token *token,
-                     struct http_response *res)
+                     struct slice query, struct http_response *res)
 {
     struct poller *s = find(all, config, token);
+    struct poll_request req = {.kind = POLL_FETCHES, .path = slice_str(config->path), .token = token};
     http_poll_answer(res, 500); /* unless the client is held */
-    if (!s && poll_forward(all->forwards, POLL_FETCHES, slice_str(config->path), token, res))
+    if (!poll_number_read(query, POLL_GET, &req.number) || (!s && poll_forward(all->forwards, &req, res)))
         return;
     outcome_add(all->o.transports->o.metrics->outcomes,
                 &(struct attempt){.kind = ATTEMPT_POLL, .name = slice_str(config->path)},
                 s ? OUTCOME_OK : OUTCOME_REFUSED, "no connected gateway has the session");
-    handle_t client = s ? http_exchange_open(http_of(s), &fetch_events, all, s->self) : HANDLE_NONE;
+    if (!s || !take_ack(s, req.number))
+        return;
+    handle_t client = http_exchange_open(http_of(s), &fetch_events, all, s->self);
     if (client == HANDLE_NONE)
         return;
     http_exchange_park(http_of(s), client, HTTP_PARK_POLL);
-    fetch(s, client);
+    fetch(s, client, req.number.resumes);
 }
 
 /* --- sending ------------------------------------------------------------------------------------------------------ */
@@ -483,6 +587,17 @@ static void deliver(struct poller *s, struct slice message, bool line)
     buf_fini(&bytes);
 }
 
+/* Returns whether the next message of a request is to be delivered. A gap ends the session (L-093). */
+static bool is_new(struct poller *s, struct send *send)
+{
+    if (!send->first.is_given)
+        return true;
+    enum poll_order order = poll_counts_receive(&s->counts, send->first.value + send->count++);
+    if (order == POLL_GAP)
+        transport_close(&s->t, CLOSE_PROTOCOL);
+    return order == POLL_NEXT;
+}
+
 /* Takes messages of a body, until all are taken (then it returns true), or the client has sent too much, or enough for
  * one turn of the loop: then it goes on in *wait_us. */
 static bool take_messages(struct poller *s, struct slice body, struct send *send, uint64_t *wait_us)
@@ -502,7 +617,7 @@ static bool take_messages(struct poller *s, struct slice body, struct send *send
         enum throttle_verdict v = throttle_take(&s->throttle, &s->t, false, one.len, true);
         if (v == THROTTLE_CLOSE)
             transport_close(&s->t, CLOSE_POLICY);
-        else
+        else if (is_new(s, send))
             deliver(s, one, send->lines);
         *wait_us = v == THROTTLE_HOLD ? throttle_debt_us(&s->throttle, &s->t) : 0;
         if (*wait_us)
@@ -579,11 +694,11 @@ static bool send_waits(struct poller *s, const struct send *begun, handle_t clie
 }
 
 /* Takes a client's messages. Returns the status to answer with, or 0: it waits for the answer. */
-static unsigned take_send(struct poller *s, struct slice body, bool lines, handle_t client)
+static unsigned take_send(struct poller *s, struct slice body, const struct poll_request *req, handle_t client)
 {
-    struct send send = {.lines = lines};
+    struct send send = {.first = req->number, .lines = req->kind == POLL_SENDS_LINES};
     uint64_t wait_us = 0;
-    if (s->t.state != TRANSPORT_OPEN)
+    if (s->t.state != TRANSPORT_OPEN || !keeps_numbering(s, req->number))
         return 410;
     if (!s->sends && take_messages(s, body, &send, &wait_us))
         return taken_status(s);
@@ -604,44 +719,46 @@ static bool may_pass_on(const struct long_polls *all, const struct client_source
 }
 
 void long_poll_send(struct long_polls *all, const struct socket_config *config, const struct poll_token *token,
-                    bool lines, const struct client_source *from, struct http_response *res)
+                    struct slice query, bool lines, const struct client_source *from, struct http_response *res)
 {
     struct poller *s = find(all, config, token);
-    enum poll_kind kind = lines ? POLL_SENDS_LINES : POLL_SENDS_FRAME;
-    if (!s && may_pass_on(all, from) && poll_forward(all->forwards, kind, slice_str(config->path), token, res))
+    struct poll_request req = {
+        .kind = lines ? POLL_SENDS_LINES : POLL_SENDS_FRAME, .path = slice_str(config->path), .token = token};
+    bool is_readable = poll_number_read(query, POLL_POST, &req.number);
+    if (is_readable && !s && may_pass_on(all, from) && poll_forward(all->forwards, &req, res))
         return;
-    unsigned status = s ? take_send(s, http_server_body(http_of(s)), lines, HANDLE_NONE) : 410;
+    unsigned status = is_readable && s ? take_send(s, http_server_body(http_of(s)), &req, HANDLE_NONE) : 410;
     if (status)
-        http_poll_answer(res, status);
+        put_status(res, status, req.number);
 }
 
 /* --- requests that came to another gateway ------------------------------------------------------------------------ */
 
-static void answer_far(struct long_polls *all, handle_t far, unsigned status)
+static void answer_far(struct long_polls *all, handle_t far, unsigned status, struct poll_number seq)
 {
     struct http_response res = {0};
-    http_poll_answer(&res, status);
+    put_status(&res, status, seq);
     poll_far_answer(all->forwards, far, &res);
     buf_fini(&res.headers);
     buf_fini(&res.body);
 }
 
-static void on_far_request(void *ctx, enum poll_kind kind, struct slice path, const struct poll_token *token,
-                           handle_t far)
+static void on_far_request(void *ctx, const struct poll_request *req, handle_t far)
 {
     struct long_polls *all = ctx;
-    struct poller *s = find(all, NULL, token);
-    unsigned status = kind == POLL_FETCHES ? 500 : 410;
-    if (s && !slice_is(path, s->config->path))
+    struct poller *s = find(all, NULL, req->token);
+    bool fetches = req->kind == POLL_FETCHES;
+    unsigned status = fetches ? 500 : 410;
+    if (s && !slice_is(req->path, s->config->path))
         s = NULL;
-    if (s && kind == POLL_FETCHES) {
-        fetch(s, far);
+    if (s && fetches && take_ack(s, req->number)) {
+        fetch(s, far, req->number.resumes);
         return;
     }
-    if (s)
-        status = take_send(s, poll_far_body(all->forwards, far), kind == POLL_SENDS_LINES, far);
+    if (s && !fetches)
+        status = take_send(s, poll_far_body(all->forwards, far), req, far);
     if (status)
-        answer_far(all, far, status);
+        answer_far(all, far, status, req->number);
 }
 
 static void on_far_gone(void *ctx, const struct poll_token *token, handle_t far, struct slice unsent)
@@ -649,7 +766,7 @@ static void on_far_gone(void *ctx, const struct poll_token *token, handle_t far,
     struct long_polls *all = ctx;
     struct poller *s = find(all, NULL, token);
     if (s && !unsent.len && far == HANDLE_NONE)
-        end_with_loss(s);
+        take_back(s, SLICE_NONE);
     else if (s && (unsent.len || s->fetch == far))
         on_fetch_gone(all, s->self, unsent);
 }
@@ -661,7 +778,7 @@ static void on_recalled(void *ctx, const struct poll_token *token, bool is_late)
         return;
     s->answered = HANDLE_NONE;
     if (is_late)
-        end_with_loss(s);
+        take_back(s, SLICE_NONE);
     transport_want_flush(&s->t);
 }
 
@@ -707,7 +824,7 @@ static int on_tcp(const struct transport *t)
 static void on_add_work(const struct transport *t, struct stop_work *work)
 {
     const struct poller *s = container_of(t, const struct poller, t);
-    if (s->back || (t->out && !t->has_only_notice))
+    if ((s->kept && s->kept->is_missed) || (t->out && !t->has_only_notice))
         work->awaits_client = true;
     else if (t->state == TRANSPORT_OPEN && !t->out && s->fetch == HANDLE_NONE)
         work->expects_poll = true;
@@ -773,7 +890,7 @@ void long_poll_open(struct transport *t, struct http_response *res)
     http_poll_answer(res, 200);
     buf_reset(&res->body);
     put_answer_begin(&res->body, s, 410);
-    buf_puts(&res->body, "]}");
+    put_answer_end(&res->body, s, 0);
 }
 
 uint32_t long_polls_waiting(const struct long_polls *all)

@@ -7,8 +7,11 @@
  * session by the token. If the client goes while its answer is between the gateways, the session ends (L-043).
  * So that no later answer overtakes it, the session's next fetch waits until it has been recalled (L-057).
  *
- * A large answer travels in parts, one for each turn of the loop, if the fetch says that its gateway takes them. Whatever
- * else concerns that fetch first sends the remaining parts, so nothing overtakes the answer.
+ * A request with a number has a sixth element, a query with that number. Gateways before 3.0 ignore such a message, but
+ * their sessions have no such clients.
+ *
+ * A large answer travels in parts, one for each turn of the loop, if the fetch says that its gateway takes them.
+ * Whatever else concerns that fetch first sends the remaining parts, so nothing overtakes the answer.
  *
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
  * too long, whatever comes first.
@@ -43,7 +46,8 @@ struct sent_request {
     handle_t self;
     handle_t client;
     enum poll_kind kind;
-    bool answered; /* but its client has not taken all of it yet */
+    struct poll_number number;
+    bool answered;  /* but its client has not taken all of it yet */
     bool withdrawn; /* see withdraw() */
     bool is_recall; /* It has no client: see poll_far_recall(). */
     struct poll_token token;
@@ -84,9 +88,25 @@ struct message {
     enum message_kind kind;
     uint64_t ref;
     struct slice path, token, body;
+    struct poll_number number;
 };
 
 /* --- messages ----------------------------------------------------------------------------------------------------- */
+
+static enum poll_method method_of(const struct message *m)
+{
+    return m->kind == FETCH ? POLL_GET : POLL_POST;
+}
+
+static void put_number(struct buf *out, const struct message *m)
+{
+    struct buf query;
+    buf_init(&query, 0);
+    poll_number_put(&query, method_of(m), m->number);
+    term_put_binary(out, buf_slice(&query));
+    out->failed = out->failed || !buf_ok(&query);
+    buf_fini(&query);
+}
 
 static bool tell(const struct poll_forwards *f, struct slice node, const struct message *m)
 {
@@ -94,12 +114,14 @@ static bool tell(const struct poll_forwards *f, struct slice node, const struct 
     struct buf out;
     buf_init(&out, 0);
     put_be64(ref, m->ref);
-    term_put_tuple(&out, 5);
+    term_put_tuple(&out, m->number.is_given ? 6 : 5);
     term_put_atom(&out, kind_names[m->kind]);
     term_put_binary(&out, slice_make(ref, sizeof(ref)));
     term_put_binary(&out, m->path);
     term_put_binary(&out, m->token);
     term_put_binary(&out, m->body);
+    if (m->number.is_given)
+        put_number(&out, m);
     bool sent = buf_ok(&out) && f->o.tell && f->o.tell(f->o.tell_ctx, node, buf_slice(&out));
     buf_fini(&out);
     return sent;
@@ -108,15 +130,17 @@ static bool tell(const struct poll_forwards *f, struct slice node, const struct 
 static int read_message(struct slice term, struct message *m)
 {
     struct term_reader r = term_reader(term);
-    struct slice kind, ref;
-    if (!term_read_tuple_of(&r, 5) || term_read_atom(&r, &kind) != BG_OK ||
+    struct slice kind, ref, query = SLICE_NONE;
+    uint32_t arity;
+    if (term_read_tuple(&r, &arity) != BG_OK || arity < 5 || arity > 6 || term_read_atom(&r, &kind) != BG_OK ||
         term_read_binary(&r, &ref) != BG_OK || ref.len != 8 || term_read_binary(&r, &m->path) != BG_OK ||
-        term_read_binary(&r, &m->token) != BG_OK || term_read_binary(&r, &m->body) != BG_OK)
+        term_read_binary(&r, &m->token) != BG_OK || term_read_binary(&r, &m->body) != BG_OK ||
+        (arity == 6 && term_read_binary(&r, &query) != BG_OK))
         return BG_EINVAL;
     m->ref = get_be64((const uint8_t *)ref.ptr);
     for (m->kind = FETCH; m->kind < MESSAGE_KINDS; m->kind++)
         if (slice_is(kind, kind_names[m->kind]))
-            return BG_OK;
+            return poll_number_read(query, method_of(m), &m->number) ? BG_OK : BG_EINVAL;
     return BG_EINVAL;
 }
 
@@ -145,13 +169,15 @@ static void sent_free(struct sent_request *q)
     free(q);
 }
 
-/* Sends a message about the request to the session's gateway. */
+/* Sends a message about the request to the session's gateway. Only the request itself has its number. */
 static bool tell_about(const struct sent_request *q, enum message_kind kind, struct slice path, struct slice body)
 {
     struct buf token;
     buf_init(&token, 0);
     poll_token_put(&token, &q->token);
-    const struct message m = {kind, q->self, path, buf_slice(&token), body};
+    bool is_request = kind != GONE && path.len;
+    const struct message m = {
+        kind, q->self, path, buf_slice(&token), body, is_request ? q->number : (struct poll_number){0}};
     bool sent = tell(q->f, name_of(q->to), &m);
     buf_fini(&token);
     return sent;
@@ -301,31 +327,32 @@ static struct sent_request *sent_new(struct poll_forwards *f, enum poll_kind kin
 }
 
 /* The client asks again at once, on another connection, and finds another gateway. */
-static void put_away(struct http_response *res, const struct poll_token *token)
+static void put_away(struct http_response *res, const struct poll_token *token, struct poll_number ack)
 {
     http_poll_answer(res, 200);
     res->keep = false;
     buf_reset(&res->body);
     buf_puts(&res->body, "{\"status\":204,\"token\":\"");
     poll_token_put(&res->body, token);
-    buf_puts(&res->body, "\",\"messages\":[]}");
+    buf_puts(&res->body, "\",\"messages\":[");
+    poll_answer_end(&res->body, ack);
 }
 
-bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice path, const struct poll_token *token,
-                  struct http_response *res)
+bool poll_forward(struct poll_forwards *f, const struct poll_request *req, struct http_response *res)
 {
     static const enum message_kind as[] = {
         [POLL_FETCHES] = FETCH, [POLL_SENDS_LINES] = SEND_LINES, [POLL_SENDS_FRAME] = SEND_FRAME};
     struct http_server *http = *f->o.http;
-    bool known = poll_forwards_knows(f, path, token);
-    if (known && f->leaving && kind == POLL_FETCHES) {
-        put_away(res, token);
+    bool known = poll_forwards_knows(f, req->path, req->token), fetches = req->kind == POLL_FETCHES;
+    if (known && f->leaving && fetches) {
+        put_away(res, req->token, req->number);
         return true;
     }
-    struct sent_request *q = known ? sent_new(f, kind, path, token) : NULL;
+    struct sent_request *q = known ? sent_new(f, req->kind, req->path, req->token) : NULL;
     if (!q)
         return false;
-    if (!tell_about(q, as[kind], path, kind == POLL_FETCHES ? SLICE_LIT(TAKES_PARTS) : http_server_body(http))) {
+    q->number = req->number;
+    if (!tell_about(q, as[req->kind], req->path, fetches ? SLICE_LIT(TAKES_PARTS) : http_server_body(http))) {
         sent_free(q);
         return false;
     }
@@ -340,7 +367,7 @@ static void send_away(struct sent_request *q)
     struct http_response res = {0};
     struct http_server *http = *q->f->o.http;
     handle_t client = q->client;
-    put_away(&res, &q->token);
+    put_away(&res, &q->token, q->number);
     sent_free(q);
     http_exchange_answer(http, client, &res);
     buf_fini(&res.headers);
@@ -534,7 +561,7 @@ void poll_forwards_hear(struct poll_forwards *f, struct slice node, struct slice
     }
     handle_t far = far_new(f, &m, &token, node);
     if (far != HANDLE_NONE)
-        f->o.request(f->o.ctx, as[m.kind], m.path, &token, far);
+        f->o.request(f->o.ctx, &(struct poll_request){as[m.kind], m.path, &token, m.number}, far);
 }
 
 static void forget_gateway(struct poll_forwards *f, struct gateway_known *g)

@@ -29,10 +29,9 @@ struct poll_bridge {
     size_t sent;           /* bytes of client->held that have been sent */
     bool ended;            /* whether the application has ended the session */
     uint64_t ended_us;
-    bool is_numbered; /* as in the answer that has opened the session */
-    bool has_polled;  /* whether the session's first poll has been answered */
-    /* A session that numbers its messages needs these counts in each request (A-7100). */
-    uint64_t messages_sent, messages_received;
+    bool is_numbered;          /* as in the answer that has opened the session */
+    bool has_polled;           /* whether the session's first poll has been answered */
+    struct poll_counts counts; /* A session that numbers its messages needs them in each request (A-7100). */
 };
 
 static struct slice token_of(const struct hosted_client *c)
@@ -48,8 +47,7 @@ static void put_send(const struct exchange *x, struct buf *out)
     struct request_extra extra = {.method = SLICE_LIT("POST"),
                                   .token = token_of(b->client),
                                   .content_type = SLICE_LIT("application/json"),
-                                  .number_name = b->is_numbered ? "phx:seq" : NULL,
-                                  .number = b->messages_sent + 1};
+                                  .number = {.value = b->counts.sent + 1, .is_given = b->is_numbered}};
     struct buf line;
     enum frame_type type = FRAME_TEXT;
     size_t at = b->sent;
@@ -80,7 +78,7 @@ static void on_send_timer(struct timer *t)
         client_lose_node(c);
         return;
     }
-    b->messages_sent++;
+    b->counts.sent++;
     (void)flow_next_held(c->held, &b->sent, &type, &payload);
     if (2 * b->sent < c->held->b.len)
         return;
@@ -172,10 +170,10 @@ static const struct exchange_ops send_ops = {put_send, on_send_item, on_send_fai
 static void put_poll(const struct exchange *x, struct buf *out)
 {
     const struct hosted_client *c = container_of(x, const struct hosted_client, x);
-    const struct request_extra extra = {.method = SLICE_LIT("GET"),
-                                        .token = token_of(c),
-                                        .number_name = c->bridge->is_numbered ? "phx:ack" : NULL,
-                                        .number = c->bridge->messages_received};
+    const struct request_extra extra = {
+        .method = SLICE_LIT("GET"),
+        .token = token_of(c),
+        .number = {.value = c->bridge->counts.received, .is_given = c->bridge->is_numbered}};
     request_put(out, c->request, &extra);
 }
 
@@ -208,19 +206,36 @@ static bool take_binary(struct hosted_client *c, struct slice message)
     return is_binary;
 }
 
-static void take_messages(struct hosted_client *c, struct slice messages)
+static uint64_t first_number(const struct poll_bridge *b, const struct poll_reply *reply)
 {
     struct slice key, message;
     struct json_iter it;
-    json_iter_init(&it, messages);
-    while (json_iter_next(&it, &key, &message)) {
-        c->bridge->messages_received++;
-        if (take_binary(c, message))
+    if (!reply->last.is_given)
+        return b->counts.received + 1;
+    uint64_t first = reply->last.value + 1;
+    json_iter_init(&it, reply->messages);
+    while (first > 0 && json_iter_next(&it, &key, &message))
+        first--;
+    return first;
+}
+
+/* Returns false if messages are missing before these. */
+static bool take_messages(struct hosted_client *c, const struct poll_reply *reply)
+{
+    struct slice key, message;
+    struct json_iter it;
+    json_iter_init(&it, reply->messages);
+    for (uint64_t number = first_number(c->bridge, reply); json_iter_next(&it, &key, &message); number++) {
+        enum poll_order order = poll_counts_receive(&c->bridge->counts, number);
+        if (order == POLL_GAP)
+            return false;
+        if (order == POLL_COPY || take_binary(c, message))
             continue;
         struct slice text =
             json_kind(message) == JSON_STRING ? json_string_in(message, &client_part(c)->text) : message;
         frames_to_client(c, FRAME_TEXT, text, NULL, topics_may_end(text));
     }
+    return true;
 }
 
 static void on_opened(struct hosted_client *c, struct app_node *n, const struct item *it)
@@ -232,9 +247,9 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     } else if (it->number != 200 || !poll_reply_read(it->bytes, &reply) || reply.status != 410 || !reply.token.len) {
         admit_refused(c, n, it);
     } else {
-        b->is_numbered = reply.is_numbered;
+        b->is_numbered = reply.last.is_given;
         b->has_polled = false;
-        b->messages_sent = b->messages_received = 0;
+        b->counts = (struct poll_counts){0};
         b->token = slice_dup(reply.token);
         if (b->caller.len)
             b->watcher = session_watch(n, c->pid, &watcher_ops, c);
@@ -290,10 +305,12 @@ static void on_poll_item(struct exchange *x, struct app_node *n, const struct it
     }
     if (!c->bridge->has_polled)
         judge_first_poll(c, it);
-    if (is_answer(c, it, 204, &reply)) {
-        take_messages(c, reply.messages);
+    if (!is_answer(c, it, 204, &reply))
+        return;
+    if (take_messages(c, &reply))
         bridge_poll_soon(c);
-    }
+    else
+        session_ended(c);
 }
 
 static void on_poll_failed(struct exchange *x)

@@ -4,7 +4,7 @@
  *
  * The gateway reads the answers, and remembers each session's node by its token (A-022). A session is also a client of
  * the edge, so limits count it, operators see it and can disconnect it. Once it has ended, its polls get an empty 503,
- * which makes phoenix.js connect again at once.
+ * which makes phoenix.js connect again at once. The edge answers a client that numbers its messages with 410 instead.
  */
 #include "frames.h"
 #include "outcome.h"
@@ -402,8 +402,8 @@ enum app_poll forward_polls(void *hosted, const struct http_head *head)
         return APP_POLL_NONE;
     struct slice token = token_of(h, head);
     const struct poll_session *s = token.len ? map_get(&h->sessions, token) : NULL;
-    if (s && s->client)
-        return APP_POLL_SESSION;
+    if (s)
+        return s->client ? APP_POLL_SESSION : APP_POLL_ENDED;
     return token.len ? APP_POLL_UNKNOWN_TOKEN : APP_POLL_NONE;
 }
 

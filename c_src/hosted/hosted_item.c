@@ -193,7 +193,7 @@ bool poll_reply_read(struct slice body, struct poll_reply *to)
     if (json_kind(token) != JSON_STRING || !json_string_plain(token, &to->token) || to->token.len > POLL_TOKEN_MAX ||
         !consists_of(to->token, "-._~="))
         to->token = SLICE_NONE;
-    to->is_numbered = json_member(object, SLICE_LIT("last")).len > 0;
+    to->last = poll_number_of(json_member(object, SLICE_LIT("last")));
     to->messages = json_member(object, SLICE_LIT("messages"));
     if (json_kind(to->messages) != JSON_ARRAY)
         to->messages = SLICE_NONE;

@@ -2,6 +2,7 @@
 #ifndef BEAMGATE_HOSTED_ITEM_H
 #define BEAMGATE_HOSTED_ITEM_H
 
+#include "codec/poll_numbers.h"
 #include "codec/term.h"
 #include "net/client_buf.h"
 
@@ -49,9 +50,9 @@ struct slice item_text(struct slice map, const char *key);
 /* The JSON body with which Phoenix answers a poll. */
 struct poll_reply {
     unsigned status;
-    struct slice token;    /* safe in a URL, or empty */
-    struct slice messages; /* a checked JSON array, or empty */
-    bool is_numbered;      /* whether it names its last message, as no released Phoenix does */
+    struct slice token;      /* safe in a URL, or empty */
+    struct slice messages;   /* a checked JSON array, or empty */
+    struct poll_number last; /* of its messages, if the session numbers them */
 };
 
 /* Returns false if the body is no such answer. */

@@ -92,7 +92,8 @@ static bool is_anonymous(const struct app_request *req)
     struct slice value;
     for (struct slice query = req->head->query; query.len;) {
         value = slice_split(&query, '&');
-        if (!slice_is(slice_split(&value, '='), "vsn") && value.len)
+        struct slice key = slice_split(&value, '=');
+        if (value.len && !slice_is(key, "vsn") && !poll_numbers_has_key(key))
             return false;
     }
     for (uint32_t i = 0, pos = 0; i < ARRAY_SIZE(names); i++, pos = 0)
@@ -109,16 +110,27 @@ void exchange_note_credentials(struct exchange *x, const struct app_request *req
     x->lacks_cookie = !http_header_next(req->head, "cookie", &pos, &value);
 }
 
+/* The gateway numbers its own polls, and Phoenix would move the state of a resumable socket to a process that the
+ * gateway does not know (A-7101). */
+static void put_client_query(struct buf *out, const struct app_request *req)
+{
+    if (req->wish == APP_FORWARD)
+        buf_add_slice(out, req->head->query);
+    else
+        poll_numbers_strip(out, req->head->query);
+}
+
 struct saved_request *request_save(const struct app_request *req)
 {
     struct buf *bytes = &req->host->app->h->text;
-    struct saved_request head = {.query_len = (uint32_t)req->head->query.len, .wants_caller = req->wants_caller};
+    struct saved_request head = {.wants_caller = req->wants_caller};
     buf_reset(bytes);
     put_pairs(bytes, req->head, req->from);
     head.pairs_len = (uint32_t)bytes->len;
     put_headers(bytes, req, &head);
     head.headers_len = (uint32_t)bytes->len - head.pairs_len;
-    buf_add_slice(bytes, req->head->query);
+    put_client_query(bytes, req);
+    head.query_len = (uint32_t)bytes->len - head.pairs_len - head.headers_len;
     struct saved_request *saved = buf_ok(bytes) ? malloc(sizeof(*saved) + bytes->len) : NULL;
     if (saved) {
         *saved = head;
@@ -159,8 +171,7 @@ static void put_query(struct buf *out, struct slice query, const struct request_
     buf_add_slice(&whole, query);
     buf_puts(&whole, query.len ? "&token=" : "token="); /* Of equal parameters Plug takes the last. */
     buf_add_slice(&whole, extra->token);
-    if (extra->number_name)
-        buf_printf(&whole, "&%s=%llu", extra->number_name, (unsigned long long)extra->number);
+    poll_number_put(&whole, slice_is(extra->method, "GET") ? POLL_GET : POLL_POST, extra->number);
     term_put_binary(out, buf_slice(&whole));
     out->failed = out->failed || !buf_ok(&whole);
     buf_fini(&whole);

@@ -32,7 +32,7 @@ struct app_request {
 };
 
 /* What a request has to do with an application's own long polling. */
-enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION };
+enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION, APP_POLL_ENDED };
 
 /* What a stop needs to know of a client's channels in the application. */
 struct guest_channels {

@@ -45,11 +45,12 @@ void long_poll_open(struct transport *t, struct http_response *res);
 
 /* Whether the token names a session that lives on that socket, or one of another gateway. */
 bool long_poll_lives(const struct long_polls *all, const struct socket_config *config, const struct poll_token *token);
-/* From within http_handlers.request(): a client fetches its messages. It is held, unless res is its answer. */
+/* From within http_handlers.request(): a client fetches its messages. It is held, unless res is its answer. The query
+ * may have its number. */
 void long_poll_fetch(struct long_polls *all, const struct socket_config *config, const struct poll_token *token,
-                     struct http_response *res);
+                     struct slice query, struct http_response *res);
 /* The same for one that sends messages, one a line or the whole body one. */
 void long_poll_send(struct long_polls *all, const struct socket_config *config, const struct poll_token *token,
-                    bool lines, const struct client_source *from, struct http_response *res);
+                    struct slice query, bool lines, const struct client_source *from, struct http_response *res);
 
 #endif

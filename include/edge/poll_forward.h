@@ -8,12 +8,21 @@
 #ifndef BEAMGATE_POLL_FORWARD_H
 #define BEAMGATE_POLL_FORWARD_H
 
+#include "codec/poll_numbers.h"
 #include "codec/poll_token.h"
 #include "net/http_server.h"
 
 struct poll_forwards;
 
 enum poll_kind { POLL_FETCHES, POLL_SENDS_LINES, POLL_SENDS_FRAME };
+
+/* A request of a session, without its body. */
+struct poll_request {
+    enum poll_kind kind;
+    struct slice path; /* of the socket */
+    const struct poll_token *token;
+    struct poll_number number;
+};
 
 struct poll_forward_options {
     struct http_server *const *http;
@@ -27,7 +36,7 @@ struct poll_forward_options {
     void *tell_ctx;
     void *ctx;
     /* A request from another gateway, for poll_far_answer() now or later. */
-    void (*request)(void *ctx, enum poll_kind kind, struct slice path, const struct poll_token *token, handle_t far);
+    void (*request)(void *ctx, const struct poll_request *req, handle_t far);
     /* The client of a fetch has gone. unsent: the body of an answer with give_back that it has not got; else empty, and
      * far was its handle, or HANDLE_NONE if the fetch had been answered and that answer is lost. */
     void (*gone)(void *ctx, const struct poll_token *token, handle_t far, struct slice unsent);
@@ -50,8 +59,7 @@ uint64_t poll_forwards_self(const struct poll_forwards *f);
 bool poll_forwards_knows(const struct poll_forwards *f, struct slice path, const struct poll_token *token);
 /* From within http_handlers.request(): passes the request on and holds its client, or fills res. False: it cannot be.
  */
-bool poll_forward(struct poll_forwards *f, enum poll_kind kind, struct slice path, const struct poll_token *token,
-                  struct http_response *res) MUST_CHECK;
+bool poll_forward(struct poll_forwards *f, const struct poll_request *req, struct http_response *res) MUST_CHECK;
 /* This gateway drains: who waits here for another's messages gets those that are on their way, or is told to
  * ask again, elsewhere. */
 void poll_forwards_leave(struct poll_forwards *f);

@@ -5,6 +5,9 @@ const { randomBytes } = require("node:crypto");
 const { after, before, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { ROOT, Run, atLast, ctl, eventually, sleep, within } = require("../harness");
+const { Conn } = require("../client");
+const { random } = require("../support/attack");
+const { NumberedConn } = require("../support/numbered_poller");
 const { OWN_PORT, startCompared } = require("../support/own_port");
 const { settled } = require("../support/phoenix_client");
 const { PollConn, Poller } = require("../support/poller");
@@ -101,13 +104,27 @@ it("each client keeps one session with a Phoenix that numbers its messages (A-71
   await compile(`|> String.replace("encode(data)", "encode(StandIn.NumberedPolls.number(data))")
     |> String.replace("Transport.origin_allowed?(conn, route)", "StandIn.NumberedPolls.accepts?(conn, token)")`);
   const joinRooms = async (_, client) => {
-    const polling = await PollConn.open(gateway, "vsn=2.0.0&phx:ack=7&phx:seq=7"); // A client's numbers are its own.
+    // Every other client has numbers of its own, and loses answers.
+    const dice = random(client + 1);
+    const polling = await (client % 2
+      ? NumberedConn.open(gateway, "vsn=2.0.0&phx:ack=7&phx:seq=7", { loses: () => dice.chance(0.3) })
+      : PollConn.open(gateway, "vsn=2.0.0"));
     t.after(() => polling.terminate());
     const topics = Array.from({ length: 12 }, (_, room) => `room:${client}-${room}`);
     for (const topic of topics) polling.send(["0", "0", topic, "phx_join", {}]);
     for (const topic of topics) assert.match(await polling.inbox.take(), new RegExp(`"${topic}","phx_reply".*"ok"`));
   };
   await Promise.all(Array.from({ length: 10 }, joinRooms));
+});
+
+it("the application does not learn that a client wants to resume (A-7101)", async () => {
+  await a.run(`Code.put_compiler_option(:ignore_module_conflict, true)
+    Code.compile_string("defmodule App.Gate, do: def(pass(params), do: :persistent_term.put(:params, params))"); :ok`);
+  for (const [name, way] of Object.entries({ Conn, PollConn })) {
+    const client = await way.open(gateway, `phx%3Aresumable=1&vsn=2.0.0&way=${name}&phx%3Aresume=1`);
+    assert.equal(await a.run(":persistent_term.get(:params)"), `%{"vsn" => "2.0.0", "way" => "${name}"}`);
+    client.terminate();
+  }
 });
 
 it("health names a Phoenix that refuses numbered polls, until a poll succeeds (A-3000)", async () => {

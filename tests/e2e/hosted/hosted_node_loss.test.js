@@ -104,6 +104,11 @@ it("the polls of a session on that node get an empty 503 (A-022)", async () => {
   }, "503");
 });
 
+it("those of a client that numbers its messages get 410, since it would repeat the others (A-022)", async () => {
+  for (const [method, query] of Object.entries({ GET: "phx:ack=0", POST: "phx:seq=1" }))
+    assert.deepEqual((await poller.request(method, { query })).json, { status: 410 });
+});
+
 it("a session of the gateway's long polling stays, and is opened anew on the next node (A-023)", async () => {
   assert.deepEqual(parse(await bridged.inbox.take()), lost("0", "room:1"));
   bridged.send(["1", "9", "room:feed", "where", {}]);

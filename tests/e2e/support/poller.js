@@ -72,8 +72,8 @@ class PollConn extends Poller {
   waiting = [];
 
   // through: gateways of which each request goes to any, as behind a load balancer.
-  static async open(gateway, query, { headers = {}, through = [gateway], path } = {}) {
-    const conn = await Object.assign(new PollConn(gateway, query, path), { headers, through }).open();
+  static async open(gateway, query, { headers = {}, through = [gateway], path, loses } = {}) {
+    const conn = await Object.assign(new this(gateway, query, path), { headers, through, loses }).open();
     conn.fetching = conn.fetch().catch(() => conn.end());
     return conn;
   }
