@@ -507,6 +507,21 @@ bool encoding_take_result(const struct request *r, struct slice value, struct sl
     return is_encoded;
 }
 
+int encoding_take_description(const struct request *r, struct slice changeset, struct err *e)
+{
+    struct term_structs *structs = &r->gw->structs->terms;
+    enum node_json_step step = NODE_JSON_LOADED;
+    struct slice text, json;
+    encoding_note_structs(r);
+    if (!r->asks_encoding || !term_map_get(changeset, "$json", &text))
+        return BG_OK;
+    const int rc = node_json_read(CALL_RETURN, text, &step, &json, e);
+    if (rc != BG_OK)
+        return rc;
+    structs->known = read_texts(json, 1, &structs->text);
+    return structs->known ? BG_OK : err_set(e, BG_EINVAL, 0, "the node has not described the changeset by one value");
+}
+
 bool encoding_is_pending(const struct request *r, struct slice value)
 {
     return r->asks_encoding && slice_eq(value, SLICE_LIT(CALL_ENCODING_PENDING));

@@ -51,6 +51,10 @@ void encoding_ask(struct request *r);
 /* Checks the value that the function has returned. If the node has already encoded its structs, sets *result to the
  * unwrapped result and returns true. */
 bool encoding_take_result(const struct request *r, struct slice value, struct slice *result) MUST_CHECK;
+/* Takes a changeset that the function has returned as its error. If the node has described it in advance, checks that
+ * JSON and makes it the known text of structs_of() (E-2081). Returns BG_EINVAL if the check fails, and otherwise BG_OK.
+ * Later calls of the function ask for such a description. */
+int encoding_take_description(const struct request *r, struct slice changeset, struct err *e) MUST_CHECK;
 /* Returns whether the value is only the node's interim notice that the function has succeeded and the result is still
  * being encoded. */
 bool encoding_is_pending(const struct request *r, struct slice value);
