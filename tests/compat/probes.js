@@ -9,7 +9,7 @@ const path = require("node:path");
 const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol/client");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
-const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, needsDefaults } = require("../e2e/harness");
+const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
 const { RECORD } = require("./offers");
 const { health, importing, page, supervised, typed } = require("./own_gateways");
 
@@ -49,7 +49,7 @@ function merged(a, b) {
 class Subject {
   static async start(binary) {
     const run = await Run.start();
-    const subject = Object.assign(new Subject(), { binary, run, checks: 0, needsDefaults: needsDefaults(binary) });
+    const subject = Object.assign(new Subject(), { binary, run, checks: 0 });
     const certs = new Certs(run);
     const leaf = certs.leaf("leaf", certs.authority());
     const key = crypto.createPublicKey(fs.readFileSync(leaf.key));
@@ -82,20 +82,14 @@ class Subject {
 
   // Starts the program with these arguments.
   spawn(name, args, options) {
-    return this.run.add(new Child(name, this.binary, this.withDefaults(args), options));
-  }
-
-  withDefaults(args) {
-    if (!this.needsDefaults || args[0] === "ctl" || args.includes("--import")) return args;
-    return args.toSpliced(args[0] === "run" ? 1 : 0, 0, ...(args.includes("--defaults") ? [] : ["--defaults", "1.3"]));
+    return this.run.add(new Child(name, this.binary, args, options));
   }
 
   // Runs the program to its end: {code, out}.
   exec(args, env = {}) {
     const options = { env: { ...this.run.env, ...env }, timeout: atLast(10000), maxBuffer: 1 << 26 };
-    const all = this.withDefaults(args);
     return new Promise((resolve) =>
-      execFile(this.binary, all, options, (error, out) => resolve({ code: error?.code ?? 0, out })));
+      execFile(this.binary, args, options, (error, out) => resolve({ code: error?.code ?? 0, out })));
   }
 
   // Starts the gateway of the record, without a snapshot, and pushes the service `kept` to it.

@@ -29,7 +29,7 @@ const COMMAND_LINES = [
   `${APPLICATION} --address 127.0.0.1 --trusted-proxy 127.0.0.1`,
   `${APPLICATION} --admin-port 0 --admin-address 127.0.0.1 --workers 2`,
   `${APPLICATION} --pages --pages-ports 4100-4199 --access-log`,
-  `${APPLICATION} --pages --asset-cache --defaults 1.3 --drain-timeout-ms 1000`,
+  `${APPLICATION} --pages --asset-cache --drain-timeout-ms 1000`,
   `${APPLICATION} --trusted-proxy private --client-address-header Fly-Client-IP`,
   `${APPLICATION} --drain-delay-ms 10 --log-format json --prefer-listed`,
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
@@ -98,7 +98,7 @@ const TYPED_PROBES = [
 
 // The flags of `beamgate run`, and the kind of command behind them.
 const SUPERVISED_PROBES = [
-  "-- release", "-- mix", "--defaults 1.3 --workers 2 --trusted-proxy private --asset-cache -- release",
+  "-- release", "-- mix", "--workers 2 --trusted-proxy private --asset-cache -- release",
 ].map((line) => `supervised ${line}`);
 
 const FLEET_PROBES = ["pushed open", "pushed guarded", "ctl --json fleet"].map((probe) => `fleet ${probe}`);

@@ -2,9 +2,6 @@
 # Check your changes with: beamgate --check FILE
 # A value can come from the environment: write ${NAME} or ${NAME:-default}.
 
-# The behaviour of this release, such as errors with codes. An upgrade changes no default until you raise this number.
-defaults: 1.3
-
 node:
   # The gateway's name in the cluster. Other nodes must be able to reach the host.
   name: beamgate@127.0.0.1

@@ -16,12 +16,14 @@ export interface Functions {
     kind: "sync";
     args: { "attrs": { "pin"?: string | null; "state"?: "draft" | "done" | null; "title"?: string | null } };
     result: { "folder_id": unknown; "id": unknown; "inserted_at": unknown; "state": unknown; "title": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
   "notes/delete": {
     kind: "sync";
     args: { "id": number };
     result: { "id": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
   "notes/get": {
@@ -42,18 +44,21 @@ export interface Functions {
     kind: "sync";
     args: { "attrs": { "pin"?: string | null; "state"?: "draft" | "done" | null; "title"?: string | null }; "id": number };
     result: { "folder_id": unknown; "id": unknown; "inserted_at": unknown; "state": unknown; "title": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
   "remarks/create": {
     kind: "sync";
     args: { "attrs": { "body"?: string | null }; "note_id": number };
     result: { "body": unknown; "id": unknown; "kind": unknown; "note_id": unknown; "verified": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
   "remarks/delete": {
     kind: "sync";
     args: { "id": number };
     result: { "id": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
   "remarks/get": {
@@ -72,6 +77,7 @@ export interface Functions {
     kind: "sync";
     args: { "attrs": { "body"?: string | null; "kind"?: "question" | "answer" | null; "verified"?: boolean | null }; "id": number };
     result: { "body": unknown; "id": unknown; "kind": unknown; "note_id": unknown; "verified": unknown };
+    write: true;
     error: { "code": "invalid_argument"; "details"?: Record<string, Array<string> | Record<string, unknown> | Array<Record<string, unknown>>> } | { "code": "unauthenticated" | "permission_denied" | "not_found" | "unimplemented" | "aborted" | "resource_exhausted" | "internal" | "unavailable" | "deadline_exceeded" | "already_exists" | "failed_precondition"; "details"?: unknown };
   };
 }
@@ -92,6 +98,8 @@ declare const TextDecoder: new () => { decode(bytes: Uint8Array | undefined, opt
 declare const fetch: Fetch;
 declare const structuredClone: ((value: unknown) => unknown) | undefined;
 declare const window: unknown;
+declare const importScripts: unknown;
+declare const XMLHttpRequest: (new () => UploadRequest) | undefined;
 declare function setTimeout(callback: () => void, ms: number): number | object;
 declare function clearTimeout(timer: number | object | undefined): void;
 
@@ -102,6 +110,11 @@ type NamesOf<F extends Signatures<F>, Kind> = {
 type NamesWithoutArgs<F extends Signatures<F>, Kind> = NamesOf<F, Kind> &
   { [Name in keyof F]: Record<never, never> extends F[Name]["args"] ? Name : never }[keyof F];
 type LiveNames<F> = { [Name in keyof F]: F[Name] extends { live: true } ? Name : never }[keyof F];
+type ReadNames<F extends Signatures<F>> = NamesOf<F, "sync" | "async"> &
+  { [Name in keyof F]: F[Name] extends { write: true } ? never : Name }[keyof F];
+type DeclaredKeys<Args> = string extends keyof Args ? never : keyof Args;
+type PagedNames<F extends Signatures<F>> = ReadNames<F> &
+  { [Name in keyof F]: "cursor" extends DeclaredKeys<F[Name]["args"]> ? Name : never }[keyof F];
 type CallKind = "sync" | "async" | "none";
 type Stream<Item> = AsyncGenerator<Awaited<Item>, void, unknown>;
 type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: infer Own } ? Own : Signature["result"];
@@ -134,15 +147,35 @@ export type FieldErrors<Args = unknown> = {
   [Field in Paths<Args> | Paths<Exclude<Args[keyof Args], unknown[]>> | "base"]?: string[];
 };
 
+/** What is wrong with a field, as Ecto would say it. */
+export interface FieldIssue {
+  /** Such as `required`, `cast`, `number`, `length` or `unique`. */
+  code: string;
+  /** A template, and so a msgid for Gettext, such as "must be less than %{number}". */
+  message: string;
+  /** The values of the template's placeholders. */
+  params: Record<string, string | number>;
+}
+
+/** The issues of each wrong field, under the keys of FieldErrors. */
+export type FieldIssues<Args = unknown> = { [Field in keyof FieldErrors<Args>]?: FieldIssue[] };
+
 function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
+}
+
+/** Has what an upload sends in the place of its file. The keys of these objects are no fields of a form. */
+const fileDescriptions = new WeakSet<object>();
+
+function hasField(value: unknown, field: string) {
+  return isObject(value) && !fileDescriptions.has(value) && Object.keys(value).includes(field);
 }
 
 /** Turns the gateway's path `attrs.lines.0.price` into `lines.0.price`. A list keeps its argument's name. */
 function fieldOf(path: string, args: object) {
   const [, argument = "", field = ""] = /^([^.]+)\.([^.\d][^.]*)/.exec(path) ?? [];
   const isAmbiguous = Object.entries(args).some(
-    ([name, value]) => name !== argument && (name === field || (isObject(value) && Object.keys(value).includes(field))),
+    ([name, value]) => name !== argument && (name === field || hasField(value, field)),
   );
   return argument && !isAmbiguous ? path.slice(argument.length + 1) : path;
 }
@@ -174,10 +207,22 @@ function fieldErrorsOf(details: unknown, args: object): FieldErrors | undefined 
   return messages.size > 0 ? errors : undefined;
 }
 
+function fieldIssuesOf(issues: GatewayResponse["issues"], args: object): FieldIssues | undefined {
+  const byField = new Map<string, FieldIssue[]>();
+  for (const { path, code, message, params = {} } of issues ?? []) {
+    const field = fieldOf(path, args);
+    byField.set(field, [...(byField.get(field) ?? []), { code, message, params }]);
+  }
+  const fieldIssues: FieldIssues = {};
+  byField.forEach((value, field) => (fieldIssues[field] = value));
+  return byField.size > 0 ? fieldIssues : undefined;
+}
+
 interface ErrorFacts {
   code?: string | undefined;
   details?: unknown;
   fieldErrors?: FieldErrors | undefined;
+  fieldIssues?: FieldIssues | undefined;
   outcome?: Outcome;
   requestId?: string;
   interrupted?: boolean;
@@ -197,6 +242,8 @@ export class CallError extends ErrorWithCause {
   readonly details: unknown;
   /** What is wrong with each field, by the check of the arguments or by a changeset. */
   readonly fieldErrors?: FieldErrors | undefined;
+  /** The same with codes and parameters, for a page that translates the messages. */
+  readonly fieldIssues?: FieldIssues | undefined;
   readonly outcome: Outcome;
   /** The id under which the gateway logs the request. */
   readonly requestId: string | undefined;
@@ -212,6 +259,7 @@ export class CallError extends ErrorWithCause {
     this.code = facts.code;
     this.details = facts.details;
     this.fieldErrors = facts.fieldErrors;
+    this.fieldIssues = facts.fieldIssues;
     this.outcome = facts.outcome ?? "unknown";
     this.requestId = facts.requestId;
     this.interrupted = facts.interrupted ?? false;
@@ -220,9 +268,12 @@ export class CallError extends ErrorWithCause {
   }
 }
 
+type ArgsOf<Signature> = Signature extends { args: infer Args } ? Args : unknown;
+
 /** This is what `attempt` gives for an error. Its `code` tells the type of `details`; a lost channel has none. */
-export type Failure<Signature> = Omit<CallError, "code" | "details" | "fieldErrors"> & {
-  readonly fieldErrors?: FieldErrors<Signature extends { args: infer Args } ? Args : unknown> | undefined;
+export type Failure<Signature> = Omit<CallError, "code" | "details" | "fieldErrors" | "fieldIssues"> & {
+  readonly fieldErrors?: FieldErrors<ArgsOf<Signature>> | undefined;
+  readonly fieldIssues?: FieldIssues<ArgsOf<Signature>> | undefined;
 } &
   (Signature extends { error: infer Typed }
     ? Typed | { code: "canceled"; details?: undefined } | { code: undefined; details?: undefined }
@@ -244,7 +295,10 @@ export interface ClientOptions extends CommonOptions {
   event?: string;
   /** Its `result_event`, if it has one. */
   resultEvent?: string;
-  /** The longest wait for the join, and then for the gateway's reply; for a sync function that includes its work. */
+  /**
+   * The longest wait for the join, and then for the gateway's reply, which includes a sync function's work. The time
+   * that a call waits behind earlier calls does not count. For a deadline, pass `AbortSignal.timeout()` as `signal`.
+   */
   timeoutMs?: number;
   /**
    * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its
@@ -255,13 +309,15 @@ export interface ClientOptions extends CommonOptions {
 }
 
 export interface CallOptions {
-  /** Withdraws an unsent request, stops a stream, or ends the wait for an answer. */
+  /** Withdraws an unsent request, stops a stream or an upload, or ends the wait for an answer. */
   signal?: AbortSignal | undefined;
   /** Takes the place of the client's `retries`. */
   retries?: number | undefined;
+  /** Is called while a `File` among the arguments is sent. Outside a browser, it is called only at the end. */
+  onProgress?: ((sentBytes: number, totalBytes: number) => void) | undefined;
 }
 
-export interface StreamOptions extends CallOptions {
+export interface StreamOptions extends Omit<CallOptions, "onProgress"> {
   /** Starts the stream again after a lost connection, a deploy or an outage. It must be safe to run twice. */
   restart?: boolean | undefined;
   /** Is called each time that the stream's function has returned. The chunks wait for its promise. */
@@ -297,8 +353,6 @@ interface GatewayRequest {
 /** What the gateway sends when a stream's function has returned. */
 interface StreamStart {
   value_follows: boolean;
-  /** For a twin: whether this gateway lets background requests give way. */
-  background?: boolean;
 }
 
 interface GatewayResponse {
@@ -308,6 +362,7 @@ interface GatewayResponse {
   error: string | null;
   code?: string;
   details?: unknown;
+  issues?: (Omit<FieldIssue, "params"> & { path: string; params?: FieldIssue["params"] })[];
   outcome?: Outcome;
   interrupted?: boolean;
   started?: boolean;
@@ -319,7 +374,7 @@ interface GatewayResponse {
 // phoenix.js has these members, but @types/phoenix does not declare them.
 type PhoenixPush = Push & { ref: string; cancelTimeout(): void; cancelRefEvent(): void };
 type PhoenixChannel = Channel & {
-  socket: Socket & { conn: object };
+  socket: Socket & { conn: object; longPollFallbackMs?: number | undefined; fallbackRef?: string | null };
   rejoinTimer: { reset(): void };
   canPush(): boolean;
   joinRef(): string | null;
@@ -340,6 +395,8 @@ const UNMARKED_RETRY_PAUSE_MS = 30_000;
 const MIN_RENEWAL_PAUSE_MS = 100;
 const TOKEN_FETCH_PAUSE_MS = 2_000;
 const FAILED_CONNECTS_PER_FETCH = 5;
+const MAX_UPLOADS = 3;
+const DEFAULT_QUERY_RETRIES = 3; // as in TanStack Query
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** Tells whether a string in the value was cut inside a character. The gateway would close the socket for it. */
@@ -351,13 +408,31 @@ function hasLoneSurrogate(value: object) {
   }
 }
 
+/** Throws for an integer that JavaScript may have rounded, since as an id it would name another record. */
+function refuseUnsafeIntegers({ args }: GatewayRequest) {
+  let unsafeKey: string | undefined;
+  try {
+    JSON.stringify(args, (key, value: unknown) => {
+      const size = typeof value === "number" ? Math.abs(value) : 0;
+      if (size > Number.MAX_SAFE_INTEGER && size <= 2 ** 64) unsafeKey ??= key;
+      return value;
+    });
+  } catch {
+    return; // The transport tells the page what cannot be encoded.
+  }
+  if (unsafeKey === undefined) return;
+  const message = `the integer at "${unsafeKey}" is too large to be exact in JavaScript; type it as a string`;
+  throw new CallError(message, false, { code: "invalid_argument", outcome: "not_run" });
+}
+
 function errorOfAnswer(answer: Partial<GatewayResponse> & ErrorFacts, request: GatewayRequest, requestId: string) {
   const message = answer.error ?? "the request failed";
   const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
   const retryAfterMs = seconds ? Number(seconds) * 1000 : answer.retryAfterMs;
   const fieldErrors =
     answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
-  return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors });
+  const fieldIssues = fieldIssuesOf(answer.issues, { ...request.args });
+  return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors, fieldIssues });
 }
 
 /** A queue whose `shift()` takes constant time on average. That of a long array moves all its items. */
@@ -379,6 +454,39 @@ class Queue<Item> {
   }
 }
 
+const channelLines = new WeakMap<Channel, Line>();
+
+/**
+ * The requests of a channel that have had no reply, oldest first. The gateway may run them one after another, so a
+ * request's timeout begins at its turn. A request that the page has given up stays here, as it does in the gateway.
+ */
+class Line {
+  private readonly onTurnByRef = new Map<string | undefined, () => void>();
+
+  /** All clients of a channel share its line. */
+  static of(channel: Channel) {
+    const known = channelLines.get(channel);
+    if (known) return known;
+    const line = new Line();
+    channelLines.set(channel, line);
+    channel.on("phx_reply", (_reply: unknown, ref?: string) => line.leave(ref));
+    return line;
+  }
+
+  enter(ref: string, onTurn: () => void) {
+    if (this.onTurnByRef.set(ref, onTurn).size === 1) onTurn();
+  }
+
+  clear() {
+    this.onTurnByRef.clear();
+  }
+
+  private leave(ref: string | undefined) {
+    const wasFirst = this.onTurnByRef.keys().next().value === ref;
+    if (this.onTurnByRef.delete(ref) && wasFirst) this.onTurnByRef.values().next().value?.();
+  }
+}
+
 /** One try of a request, from its wait for the join to its last response. */
 class Exchange {
   private state: "unsent" | "sent" | "ended" = "unsent";
@@ -388,7 +496,8 @@ class Exchange {
   private unread = new Queue<GatewayResponse>();
   private failure: CallError | undefined;
   private wake = () => {};
-  private joinTimer: ReturnType<typeof setTimeout> | undefined;
+  /** Limits the wait for the join, and later that for the reply. */
+  private timer: ReturnType<typeof setTimeout> | undefined;
   private readonly dispatcher: Dispatcher;
   private readonly request: GatewayRequest;
   private readonly isStream: boolean;
@@ -406,7 +515,7 @@ class Exchange {
   awaitJoin() {
     this.cancelWaits();
     this.state = "unsent";
-    this.joinTimer = setTimeout(() => {
+    this.timer = setTimeout(() => {
       const { message, cause } = this.dispatcher.whyUnsent();
       this.giveUp(message, "timeout", { cause });
     }, this.dispatcher.timeoutMs);
@@ -425,27 +534,26 @@ class Exchange {
   }
 
   send() {
-    const { channel, event, timeoutMs } = this.dispatcher;
+    const { channel, event, line } = this.dispatcher;
     // By this number the gateway knows a copy, which a browser may send with long polling.
     const sequence = Number(channel.socket.makeRef());
     const payload = { ...this.request, request_id: this.id, with_outcome: true, sequence };
-    clearTimeout(this.joinTimer);
+    clearTimeout(this.timer);
     if (hasLoneSurrogate(this.request)) {
       const message = "the request has a string that is cut inside a character; toWellFormed() mends it";
       this.giveUp(message, "final", { code: "invalid_argument" });
       return;
     }
     try {
-      this.push = channel.push(event, payload, timeoutMs) as PhoenixPush;
+      this.push = channel.push(event, payload) as PhoenixPush;
     } catch (error) {
       this.giveUp(`the request cannot be encoded: ${String(error)}`, "final");
       return;
     }
     this.state = "sent";
-    this.push
-      .receive("ok", () => this.onAccepted())
-      .receive("error", (reason) => this.onRefused(reason))
-      .receive("timeout", () => this.giveUp("the gateway has not replied in time", "timeout"));
+    this.push.cancelTimeout();
+    this.push.receive("ok", () => this.onAccepted()).receive("error", (reason) => this.onRefused(reason));
+    line.enter(this.push.ref, () => this.onTurn());
   }
 
   awaitsReply(ref: string | null) {
@@ -488,8 +596,15 @@ class Exchange {
     this.failure ??= new CallError(message, false, { ...facts, outcome: "answered", requestId: this.id });
   }
 
+  private onTurn() {
+    if (this.state !== "sent") return;
+    const giveUp = () => this.giveUp("the gateway has not replied in time", "timeout");
+    this.timer = setTimeout(giveUp, this.dispatcher.timeoutMs);
+  }
+
   // A function of the kind `none` has no response.
   private onAccepted() {
+    clearTimeout(this.timer);
     this.hasReply = true;
     if (!this.lastResponse) this.end();
     else if (!this.lastResponse.success) this.end(this.errorOf(this.lastResponse));
@@ -505,8 +620,7 @@ class Exchange {
   }
 
   private cancelWaits() {
-    clearTimeout(this.joinTimer);
-    this.push?.cancelTimeout();
+    clearTimeout(this.timer);
     this.push?.cancelRefEvent();
   }
 
@@ -527,6 +641,7 @@ class Dispatcher {
   readonly channel: PhoenixChannel;
   readonly event: string;
   readonly timeoutMs: number;
+  readonly line: Line;
   private readonly resultEvent: string;
   private unsent = new Set<Exchange>();
   private readonly sent = new Map<string, Exchange>();
@@ -542,7 +657,8 @@ class Dispatcher {
     this.channel = channel as PhoenixChannel;
     this.event = options.event ?? "phoenix_gen_api";
     this.resultEvent = options.resultEvent ?? this.event;
-    this.timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+    this.timeoutMs = Math.min(options.timeoutMs ?? DEFAULT_TIMEOUT_MS, MAX_TIMER_MS);
+    this.line = Line.of(channel);
     channel.on(this.resultEvent, (response: GatewayResponse) => this.onResponse(response));
     channel.on("phx_reply", (reply: { status: string; response: unknown }, ref?: string) => {
       if (ref === this.channel.joinRef()) this.onJoinReply(reply.status === "ok", reply.response);
@@ -553,6 +669,7 @@ class Dispatcher {
       this.loseSent("final");
       this.flush();
     });
+    if (this.channel.canPush()) this.keepWebSocket();
   }
 
   /** Returns an exchange that the next flush() may send. */
@@ -612,9 +729,19 @@ class Dispatcher {
 
   private onJoinReply(isOk: boolean, response: unknown) {
     const isUnmatched = !isOk && isObject(response) && response["reason"] === "unmatched topic";
+    if (isOk) this.keepWebSocket();
     this.hasJoined ||= isOk;
     this.joinRefusal = isOk ? undefined : JSON.stringify(response);
     this.unmatchedOn = isUnmatched ? this.channel.socket.conn : undefined;
+  }
+
+  // Once a WebSocket has worked, a failed connect means a restart. phoenix.js would fall back to long polling for good.
+  private keepWebSocket() {
+    const { socket } = this.channel;
+    const isPolling = "pollEndpoint" in socket.conn;
+    if (isPolling) return;
+    socket.longPollFallbackMs = undefined;
+    if (socket.fallbackRef) socket.off([socket.fallbackRef]);
   }
 
   private isTopicUnmatched() {
@@ -660,11 +787,13 @@ class Dispatcher {
       this.sent.delete(exchange.id);
       exchange.awaitJoin();
     }
+    this.line.clear();
     this.unsent = new Set(unread.concat(Array.from(this.unsent)));
   }
 
   private loseSent(why: "loss" | "final") {
     if (this.handoverListeners.length > 0) this.channel.socket.off(this.handoverListeners.splice(0));
+    this.line.clear();
     this.sent.forEach((exchange) => exchange.giveUp("the channel was lost", why));
   }
 }
@@ -785,8 +914,7 @@ interface StreamMode {
   stop: AbortSignal;
   /** Whether what its function returns is yielded too. */
   withReturned: boolean;
-  /** A gateway before 1.0 gives no `start`. */
-  onStart?: (start: StreamStart | undefined) => unknown;
+  onStart?: () => unknown;
 }
 
 /** Tries a request once, and yields its result or its chunks. */
@@ -966,8 +1094,6 @@ class Follower {
   private twin: "starting" | "running" | CallError = "starting";
   /** Why the last call has failed. */
   private callError: CallError | undefined;
-  /** A gateway before 1.2 ignores the background mark, so further calls would use up the user's rate limit. */
-  private isMarkHonoured = false;
   private wake = () => {};
   private readonly owner: LiveResults;
   private readonly request: GatewayRequest;
@@ -985,7 +1111,6 @@ class Follower {
   }
 
   hurry() {
-    if (!this.isMarkHonoured) return;
     this.pace.hurry();
     this.wake();
   }
@@ -1118,8 +1243,7 @@ class Follower {
 
   /** Runs the twin once. Returns what has ended it if that is temporary, and else throws it. */
   private async readNotices(twin: GatewayRequest) {
-    const onStart = (start: StreamStart | undefined) => (this.isMarkHonoured = start?.background === true);
-    const mode = { stop: this.stop.signal, withReturned: false, onStart };
+    const mode = { stop: this.stop.signal, withReturned: false };
     try {
       const notices = this.owner.transport(twin, this.signals, mode);
       while (!(await notices.next()).done) {
@@ -1227,7 +1351,153 @@ function requestOf(name: PropertyKey, args: object): GatewayRequest {
   return { service, request_type, version, args };
 }
 
+interface UploadFile {
+  readonly name: string;
+  readonly type: string;
+  readonly size: number;
+}
+
+interface UploadAnswer {
+  /** It is 0 if the connection has failed. */
+  readonly status: number;
+  readonly responseText: string;
+}
+
+/** The parts of XMLHttpRequest that an upload uses. */
+interface UploadRequest extends UploadAnswer {
+  readonly upload: { onprogress: (event: { loaded: number }) => void };
+  onloadend: () => void;
+  open(method: string, url: string): void;
+  setRequestHeader(name: string, value: string): void;
+  send(body: UploadFile): void;
+  abort(): void;
+}
+
+// With a file's own type, such as JSON, the endpoint's Plug.Parsers might take the body.
+const UPLOAD_TYPE = "application/octet-stream";
+
+function isFile(value: unknown): value is UploadFile {
+  return Object.prototype.toString.call(value) === "[object File]";
+}
+
+/** A browser's `fetch` does not tell the progress of an upload. */
+async function putWithProgress(request: UploadRequest, url: string, file: UploadFile, options: CallOptions) {
+  request.upload.onprogress = ({ loaded }) => loaded < file.size && options.onProgress?.(loaded, file.size);
+  request.open("PUT", url);
+  request.setRequestHeader("content-type", UPLOAD_TYPE);
+  request.send(file);
+  const ended = new Promise<void>((resolve) => (request.onloadend = resolve));
+  const unlisten = onAbort(options.signal ? [options.signal] : [], () => request.abort());
+  await ended;
+  unlisten();
+  return request;
+}
+
+async function putByFetch(url: string, file: UploadFile, { signal }: CallOptions): Promise<UploadAnswer> {
+  const init = { method: "PUT", headers: { "content-type": UPLOAD_TYPE }, body: file as never, signal };
+  try {
+    const response = await fetch(url, init);
+    return { status: response.status, responseText: await response.text() };
+  } catch {
+    return { status: 0, responseText: "" };
+  }
+}
+
+function uploadError(code: string, message: string, cause?: unknown) {
+  return new CallError(message, code === "unavailable", { code, outcome: "not_run", cause });
+}
+
+/** Sends the file's bytes, and resolves with their receipt. */
+async function putFile(url: string, file: UploadFile, options: CallOptions) {
+  const { status, responseText } =
+    typeof XMLHttpRequest === "undefined"
+      ? await putByFetch(url, file, options)
+      : await putWithProgress(new XMLHttpRequest(), url, file, options);
+  if (options.signal?.aborted) throw uploadError("canceled", "the request was aborted", options.signal.reason);
+  if (status === 0) throw uploadError("unavailable", "the upload's connection has failed");
+  if (status === 404) throw uploadError("unimplemented", "the endpoint lacks `plug Beamgate.Files`");
+  if (status === 413) throw uploadError("invalid_argument", "the file is too large for a proxy on its way");
+  if (status !== 200) throw uploadError("unavailable", `the upload has failed with the status ${status}`);
+  options.onProgress?.(file.size, file.size);
+  return responseText;
+}
+
+/** Returns the URL at which an error asks for a file's bytes, and who may send them. Throws any other error. */
+function uploadGrantOf(error: unknown) {
+  const isAsked = error instanceof CallError && error.code === "failed_precondition" && error.outcome === "not_run";
+  const details: Record<string, unknown> = isAsked && isObject(error.details) ? error.details : {};
+  const { upload_url: url, uploader } = details;
+  if (typeof url !== "string") throw error;
+  return { url, uploader };
+}
+
+/** Returns a copy of the arguments as they are sent. A form that changes must not send its file to another record. */
+function snapshotOf(args: object) {
+  try {
+    return JSON.parse(JSON.stringify(args)) as object;
+  } catch (error) {
+    throw new CallError(`the request cannot be encoded: ${String(error)}`, false, { outcome: "not_run" });
+  }
+}
+
+/**
+ * Makes the calls of one client that have a file. Only a few run at once, since a node holds eight files for a user,
+ * and a URL could expire in the browser's own queue.
+ */
+class Uploads {
+  private running = 0;
+  private readonly waiting = new Set<() => void>();
+  /** Names the user of the last upload that began at once. Those that wait behind it must have that user too. */
+  private queue: { uploader?: unknown } = {};
+
+  /** Calls with the file's description. If the call is admitted, sends the bytes, and calls again with the receipt. */
+  async run(args: object, key: string, file: UploadFile, options: CallOptions, call: (args: object) => unknown) {
+    const others = snapshotOf({ ...args, [key]: null });
+    const mustWait = this.running >= MAX_UPLOADS;
+    if (!mustWait) this.queue = {};
+    const { queue } = this;
+    async function callWith(more: { receipt?: string }) {
+      const description = { name: file.name, type: file.type, size: file.size, ...more };
+      fileDescriptions.add(description);
+      return call({ ...others, [key]: description });
+    }
+    async function sendAndCall(asked: unknown) {
+      const { url, uploader } = uploadGrantOf(asked);
+      queue.uploader ??= uploader;
+      if (mustWait && uploader !== queue.uploader)
+        throw uploadError("unavailable", "the user has changed while the upload waited");
+      const receipt = await putFile(url, file, options);
+      // Starting again is left to the page, because the socket may have another user by now.
+      return callWith({ receipt }).catch((error: unknown) => {
+        uploadGrantOf(error);
+        throw uploadError("unavailable", "the uploaded file is gone");
+      });
+    }
+    while (this.running >= MAX_UPLOADS && !options.signal?.aborted) await this.awaitEnd(options.signal);
+    this.running++;
+    try {
+      return await callWith({}).catch(sendAndCall);
+    } finally {
+      this.running--;
+      this.waiting.forEach((wake) => wake());
+      this.waiting.clear();
+    }
+  }
+
+  /** Waits until an upload has ended, or until an abort. */
+  private async awaitEnd(signal: AbortSignal | undefined) {
+    let unlisten = () => {};
+    await new Promise<void>((wake) => {
+      this.waiting.add(wake);
+      unlisten = onAbort(signal ? [signal] : [], () => wake());
+    });
+    unlisten();
+  }
+}
+
 function clientOf<F extends Signatures<F>>(transport: Transport, options: CommonOptions, liveResults: LiveResults) {
+  const uploads = new Uploads();
+
   async function* results(name: PropertyKey, args: object, callOptions: StreamOptions, stream?: StreamMode) {
     const request = requestOf(name, args);
     const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
@@ -1264,16 +1534,22 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
     }
   }
 
-  async function lastResult(name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
+  async function lastResult(name: PropertyKey, args: object, callOptions: CallOptions) {
     let last: unknown;
     for await (const result of results(name, args, callOptions)) last = result;
     liveResults.hurry();
     return last;
   }
 
+  async function call(name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
+    const send = (sent: object) => lastResult(name, sent, callOptions);
+    const [key, file] = Object.entries({ ...args }).find(([, value]) => isFile(value)) ?? [];
+    return key && isFile(file) ? uploads.run(args, key, file, callOptions, send) : send(args);
+  }
+
   async function resultOrError(name: PropertyKey, args?: object, callOptions?: CallOptions) {
     try {
-      return { data: await lastResult(name, args, callOptions) };
+      return { data: await call(name, args, callOptions) };
     } catch (error) {
       if (error instanceof CallError) return { error };
       throw error; // A router may redirect by throwing in onUnauthenticated.
@@ -1296,7 +1572,7 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
   }
 
   return {
-    call: lastResult,
+    call,
     attempt: resultOrError,
     stream: openStream.bind(undefined, true),
     chunks: openStream.bind(undefined, false),
@@ -1310,6 +1586,7 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
   if (options.token) shareRenewal(dispatcher, options.token);
 
   async function* byChannel(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
+    refuseUnsafeIntegers(request);
     const exchange = dispatcher.add(stream?.onStart ? { ...request, with_start: true } : request, stream !== undefined);
     const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
     try {
@@ -1317,10 +1594,10 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
       let response = await exchange.next();
       const isAcknowledgement = response?.async;
       if (isAcknowledgement) response = await exchange.next();
-      // A gateway before 1.0 does not tell of the start, so there the first chunk stands for it.
-      const start = response?.started ? (response.result as StreamStart) : undefined;
-      if (response && stream?.onStart) await stream.onStart(start);
-      if (response?.started) response = await exchange.next();
+      if (response?.started) {
+        await stream?.onStart?.();
+        response = await exchange.next();
+      }
       for (let isFirst = true; response; isFirst = false, response = await exchange.next()) {
         const { result, has_more } = response;
         const isEmptyEnd = stream && !has_more && result === null;
@@ -1523,9 +1800,10 @@ function httpErrorIn(text: string) {
   }
 }
 
-/** Returns a client that calls by `fetch`. The URL ends with the `http_api.path` of a gateway from 1.0 on. */
+/** Returns a client that calls by `fetch`. The URL ends with the gateway's `http_api.path`. */
 export function createHttpClient<F extends Signatures<F>>(url: string, options: HttpClientOptions = {}) {
   async function* byHttp(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
+    refuseUnsafeIntegers(request);
     const exchange = new HttpExchange(options, request, stream !== undefined);
     const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
     try {
@@ -1536,7 +1814,7 @@ export function createHttpClient<F extends Signatures<F>>(url: string, options: 
       }
       let isReturned = false;
       for await (const { event, data } of exchange.readEvents(response)) {
-        if (event === "start") await stream.onStart?.(data as StreamStart);
+        if (event === "start") await stream.onStart?.();
         else if (stream.withReturned || !isReturned) yield data;
         isReturned = event === "start" && (data as StreamStart).value_follows;
       }
@@ -1584,6 +1862,8 @@ interface TanStackMutation {
 }
 
 interface TanStackClient {
+  getDefaultOptions(): { queries?: { retry?: unknown } | undefined };
+  getQueryDefaults(queryKey: readonly unknown[]): { retry?: unknown };
   getQueryCache(): {
     get(queryHash: string): unknown;
     getAll(): TanStackQuery[];
@@ -1608,6 +1888,14 @@ interface WatchedClient {
 
 function hasEnded({ state }: TanStackMutation) {
   return state.status === "success" || state.status === "error";
+}
+
+function haveSameJson(one: unknown, other: unknown) {
+  try {
+    return one === other || JSON.stringify(one) === JSON.stringify(other);
+  } catch {
+    return false;
+  }
 }
 
 /** Watches one query of TanStack's cache. While the query is live and in use, it writes a loop's results into it. */
@@ -1649,13 +1937,23 @@ class QueryWatcher {
     const hasFetchFailed = type === "error" && status === "error";
     const isReset = type === "setState" && status !== "success";
     if (hasPageChangedData) this.onPageWrite();
+    else if (this.loop && status === "success") this.onForeignData(data);
     if (hasFetchFailed || isReset) this.needsNewLoop = true;
     if (hasFetchFailed && !mayPass(error) && this.findStarter()) this.showRefusal(error);
   }
 
-  // The server's result replaces whatever the page has written, but an optimistic update only after its mutation.
   private onPageWrite() {
     this.client.inOnMutate.forEach((mutation) => this.optimisticMutations.add(mutation));
+    this.restoreResult();
+  }
+
+  // Hydration and other tabs may bring older data. If equal data caused a reload, two tabs would never come to rest.
+  private onForeignData(data: unknown) {
+    if (!haveSameJson(data, this.lastData)) this.restoreResult();
+  }
+
+  // The server's result replaces whatever others have written, but an optimistic update only after its mutation.
+  private restoreResult() {
     if (this.loop && this.optimisticMutations.size === 0) this.reloadAtPace();
   }
 
@@ -1767,7 +2065,7 @@ function watchQueries(queryClient: TanStackClient, starters: LoopStarters) {
   });
 }
 
-/** The adapter sets neither option. They are declared because TanStack's hooks infer the type of `error` from them. */
+/** TanStack's hooks infer the type of `error` from these options. The adapter sets only a query's `retry`. */
 interface TypedFailure<Signature> {
   throwOnError?: (error: Failure<Signature>) => boolean;
   retry?: (failureCount: number, error: Failure<Signature>) => boolean;
@@ -1778,24 +2076,59 @@ export interface AdapterQueryOptions<Signature extends { result: unknown }> exte
   queryFn: () => Promise<Signature["result"]>;
 }
 
+type Cursor<Signature extends { args: object }> = Signature["args"]["cursor" & keyof Signature["args"]] | null;
+/** Returns the cursor of the page after this one, or nothing after the last. */
+type NextCursor<Signature extends { args: object; result: unknown }> = (
+  page: Signature["result"],
+) => Cursor<Signature> | undefined;
+
+export interface AdapterInfiniteOptions<Signature extends { args: object; result: unknown }>
+  extends TypedFailure<Signature> {
+  queryKey: readonly unknown[];
+  queryFn: (context: { pageParam: Cursor<Signature> }) => Promise<Signature["result"]>;
+  initialPageParam: Cursor<Signature>;
+  getNextPageParam: NextCursor<Signature>;
+}
+
 export interface AdapterMutationOptions<Signature extends { args: object; result: unknown }>
   extends TypedFailure<Signature> {
   mutationKey: readonly unknown[];
   mutationFn: (args: Signature["args"]) => Promise<Signature["result"]>;
 }
 
-/** Each method returns options for TanStack Query. A key begins with the function's name, and then a query's `args`. */
+/** TanStack's `skipToken`, whose own type would need an import. */
+type SkipToken = symbol;
+
+/**
+ * Each method returns options for TanStack Query. A key begins with the function's name, and then a query's `args`.
+ * A query makes no call while it has `skipToken` in the place of its `args`.
+ */
 export interface QueryAdapter<F extends Signatures<F>> {
-  query<Name extends NamesWithoutArgs<F, "sync" | "async">>(name: Name): AdapterQueryOptions<F[Name]>;
-  /** An ordinary query, which TanStack fetches again by its own rules. */
-  query<Name extends NamesOf<F, "sync" | "async">>(name: Name, args: F[Name]["args"]): AdapterQueryOptions<F[Name]>;
+  query<Name extends ReadNames<F> & NamesWithoutArgs<F, "sync" | "async">>(name: Name): AdapterQueryOptions<F[Name]>;
+  /** An ordinary query. TanStack repeats it by its own rules, so it takes no function with `read_only: false`. */
+  query<Name extends ReadNames<F>>(name: Name, args: F[Name]["args"] | SkipToken): AdapterQueryOptions<F[Name]>;
+
+  /** An infinite query of a function with an argument `cursor`, which the first page omits. It is not live. */
+  infinite<Name extends PagedNames<F>>(
+    name: Name,
+    args: Omit<F[Name]["args"], "cursor"> | SkipToken,
+    next: NextCursor<F[Name]>,
+  ): AdapterInfiniteOptions<F[Name]>;
 
   live<Name extends LiveNames<F> & NamesWithoutArgs<F, "sync">>(name: Name): AdapterQueryOptions<F[Name]>;
   /** A query that stays current while a component uses it. While its data may be stale, it has a `failureReason`. */
-  live<Name extends LiveNames<F>>(name: Name, args: F[Name]["args"]): AdapterQueryOptions<F[Name]>;
+  live<Name extends LiveNames<F>>(name: Name, args: F[Name]["args"] | SkipToken): AdapterQueryOptions<F[Name]>;
 
   /** A mutation whose variables are the function's arguments. */
   mutation<Name extends NamesOf<F, CallKind>>(name: Name): AdapterMutationOptions<F[Name]>;
+}
+
+export interface AdapterOptions {
+  /**
+   * On a server, live queries are only fetched, because Vue's components never leave their queries there. By default,
+   * any place but a page or a web worker counts as a server.
+   */
+  isServer?: boolean | undefined;
 }
 
 /** A client as the adapter calls it, after the types of QueryAdapter have checked the name and the arguments. */
@@ -1804,24 +2137,47 @@ interface UntypedClient {
   live(name: PropertyKey, args: object, options: LoopOptions): Stream<unknown>;
 }
 
+function isInBrowser() {
+  return (typeof window !== "undefined" || typeof importScripts === "function") && !("Deno" in globalThis);
+}
+
 /** Connects a client to a QueryClient of TanStack Query 5. Call it once for each such pair. */
-export function createQueryAdapter<F extends Signatures<F>>(client: Client<F>, queryClient: TanStackClient) {
+export function createQueryAdapter<F extends Signatures<F>>(
+  client: Client<F>,
+  queryClient: TanStackClient,
+  { isServer = !isInBrowser() }: AdapterOptions = {},
+) {
   const api = client as UntypedClient;
   const starters: LoopStarters = new WeakMap();
-  // This is TanStack's own test. On a server, Vue's components use their queries and never leave them.
-  const isServer = typeof window === "undefined" || "Deno" in globalThis;
   if (!isServer) watchQueries(queryClient, starters);
 
-  function query(name: PropertyKey, args: object = {}) {
-    return { queryKey: [name, args], queryFn: () => api.call(name, args) };
+  // A permanent error is not tried again. The QueryClient's `retry` counts the other tries, or as a function decides.
+  function keyAndRetry(...queryKey: unknown[]) {
+    const own = queryClient.getQueryDefaults(queryKey).retry ?? queryClient.getDefaultOptions().queries?.retry;
+    if (typeof own === "function") return { queryKey };
+    const retries = own === true ? Infinity : Number(own ?? (isServer ? 0 : DEFAULT_QUERY_RETRIES));
+    return { queryKey, retry: (failureCount: number, error: unknown) => failureCount < retries && mayPass(error) };
+  }
+
+  function query(name: PropertyKey, args: object | SkipToken = {}) {
+    if (typeof args === "symbol") return { queryKey: [name], queryFn: args };
+    return { ...keyAndRetry(name, args), queryFn: () => api.call(name, args) };
+  }
+
+  function infinite(name: PropertyKey, args: object | SkipToken, getNextPageParam: unknown) {
+    const paging = { initialPageParam: null, getNextPageParam };
+    if (typeof args === "symbol") return { queryKey: [name, "infinite"], queryFn: args, ...paging };
+    const queryFn = (page: { pageParam: unknown }) => api.call(name, { ...args, cursor: page.pageParam ?? undefined });
+    return { ...keyAndRetry(name, args, "infinite"), queryFn, ...paging };
   }
 
   // TanStack's own refetches count as a person's calls, and would use up the rate limit. The loop makes them needless.
-  function live(name: PropertyKey, args: object = {}) {
+  function live(name: PropertyKey, args: object | SkipToken = {}) {
+    if (typeof args === "symbol") return query(name, args);
     const queryFn = () => api.call(name, args);
     starters.set(queryFn, (options) => api.live(name, args, options));
     return {
-      queryKey: [name, args, "live"],
+      ...keyAndRetry(name, args, "live"),
       queryFn,
       staleTime: (cached: TanStackQuery) => (cached.isActive() ? Infinity : 0),
       refetchOnMount: (cached: TanStackQuery) => cached.state.status === "error",
@@ -1834,5 +2190,5 @@ export function createQueryAdapter<F extends Signatures<F>>(client: Client<F>, q
     return { mutationKey: [name], mutationFn: (args: object) => api.call(name, args) };
   }
 
-  return { query, live, mutation } as QueryAdapter<F>;
+  return { query, infinite, live, mutation } as QueryAdapter<F>;
 }

@@ -1,6 +1,5 @@
 # The gateway's configuration, for development, tests, types and the release.
 # To check it: mix beamgate run --check --config rel/beamgate.yml -- true
-defaults: 1.3
 listen:
   # Your platform's router. Remove `listen` if clients reach this port directly.
   trusted_proxies: [private]

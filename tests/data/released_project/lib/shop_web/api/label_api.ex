@@ -18,6 +18,6 @@ defmodule ShopWeb.LabelAPI do
   # The context does not keep users apart. Check the scope in each function, then choose its allow:.
 
   @spec list(%Scope{}) :: [%Label{}]
-  @expose allow: :nobody, fields: @fields
+  @expose allow: :nobody, read_only: true, fields: @fields
   def list(scope), do: Notes.list_labels(scope)
 end

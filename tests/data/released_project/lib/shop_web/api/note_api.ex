@@ -21,25 +21,31 @@ defmodule ShopWeb.NoteAPI do
   @type id :: 1..9_223_372_036_854_775_807
 
   @spec list(%Scope{}) :: [%Note{}]
-  @expose allow: :any_authenticated, fields: @fields, live: {Notes, :subscribe_notes}
+  @expose allow: :any_authenticated,
+          read_only: true,
+          fields: @fields,
+          live: {Notes, :subscribe_notes}
   def list(scope), do: Notes.list_notes(scope)
 
   @spec get(%Scope{}, id) :: %Note{}
-  @expose allow: :any_authenticated, fields: @fields, live: {__MODULE__, :subscribe_one, [:id]}
+  @expose allow: :any_authenticated,
+          read_only: true,
+          fields: @fields,
+          live: {__MODULE__, :subscribe_one, [:id]}
   def get(scope, id), do: Notes.get_note!(scope, id)
 
   # This does not set folder_id. To set a parent, see beamgate's docs/growing-api.md.
   @spec create(%Scope{}, attrs) :: {:ok, %Note{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: false, fields: @fields
   def create(scope, attrs), do: Notes.create_note(scope, params(attrs))
 
   @spec update(%Scope{}, id, attrs) :: {:ok, %Note{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: false, fields: @fields
   def update(scope, id, attrs),
     do: Notes.update_note(scope, own!(scope, get(scope, id)), params(attrs))
 
   @spec delete(%Scope{}, id) :: {:ok, %Note{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :any_authenticated, fields: [:id]
+  @expose allow: :any_authenticated, read_only: false, fields: [:id]
   def delete(scope, id), do: Notes.delete_note(scope, own!(scope, get(scope, id)))
 
   # A live get is not fetched again when other notes change.

@@ -24,15 +24,15 @@ defmodule ShopWeb.RemarkAPI do
   @type id :: 1..9_223_372_036_854_775_807
 
   @spec list(%Scope{}) :: [%Remark{}]
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: true, fields: @fields
   def list(scope), do: Notes.list_remarks(scope)
 
   @spec get(%Scope{}, id) :: %Remark{}
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: true, fields: @fields
   def get(scope, id), do: Notes.get_remark!(scope, id)
 
   @spec create(%Scope{}, id, create_attrs) :: {:ok, %Remark{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: false, fields: @fields
   def create(scope, note_id, attrs) do
     params = Map.put(params(attrs), "note_id", own!(scope, Notes.get_note!(scope, note_id)).id)
     Notes.create_remark(scope, params)
@@ -43,12 +43,12 @@ defmodule ShopWeb.RemarkAPI do
   # clients may send, and check what the context does when a key is missing. The context gets
   # string keys, as from a controller. Then choose allow:.
   @spec update(%Scope{}, id, update_attrs) :: {:ok, %Remark{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :nobody, fields: @fields
+  @expose allow: :nobody, read_only: false, fields: @fields
   def update(scope, id, attrs),
     do: Notes.update_remark(scope, own!(scope, get(scope, id)), params(attrs))
 
   @spec delete(%Scope{}, id) :: {:ok, %Remark{}} | {:error, Ecto.Changeset.t()}
-  @expose allow: :any_authenticated, fields: [:id]
+  @expose allow: :any_authenticated, read_only: false, fields: [:id]
   def delete(scope, id), do: Notes.delete_remark(scope, own!(scope, get(scope, id)))
 
   # Only its owner may change a record or add to it, even if the getter finds public records too.

@@ -52,6 +52,6 @@ defmodule ShopWeb.RemarkAPITest do
 
   defp as(scope) do
     caller = Shop.Accounts.Caller.log_in(to_string(scope.user.id))
-    [user: caller.user_id, session: caller.session]
+    [user: caller.user_id, session: caller.session, roles: Map.get(caller, :roles, [])]
   end
 end
