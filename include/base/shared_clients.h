@@ -24,6 +24,8 @@ enum shared_subject {
     SHARED_BOUND_CALLS,  /* the calls that run under a bound of functions[].max_running */
     SHARED_BOUND_QUEUES, /* 1 for each worker in which calls wait for that bound */
     SHARED_BOUND_JOBS,   /* those of its calls that leave room for sync ones (E-3103) */
+    SHARED_HOLDER_CALLS, /* the sync calls that one asker runs under a bound (E-3105) */
+    SHARED_HOLDER_JOBS,  /* its other calls there */
 };
 
 /* m is borrowed. Returns NULL and sets e on failure. */

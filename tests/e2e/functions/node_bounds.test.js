@@ -61,6 +61,23 @@ it("workers keep each node's bound and the room for sync calls (E-3101, E-3103)"
   await gateway.stop();
 });
 
+it("one user holds half of each node's bound in all workers together, and delays nobody (E-3105)", async () => {
+  const gateway = await start("shared", 'functions: [{match: "jobs/*", max_running_per_node: 8}]\nworkers: 3');
+  await ctl(gateway, "pull");
+  const answers = [];
+  for (let i = 0; i < 20; i++) {
+    answers.push(byHttp(gateway, "ann", "sync", `a${i}`));
+    const arrived = ({ json: [{ running, waiting }] }) => running + waiting > i;
+    await eventually(async () => arrived(await ctl(gateway, "running", "--json")), `call ${i} has arrived`);
+  }
+  await eachRuns(4);
+  answers.push(byHttp(gateway, "bob", "sync", "b"));
+  await eventually(async () => (await onBoth(counts)).some(({ most }) => most === 5), "the other user's call runs");
+  await onBoth((node) => node.run("Jobs.open()"));
+  for (const { status } of await Promise.all(answers)) assert.equal(status, 200);
+  await gateway.stop();
+});
+
 it("with the defaults, health recommends a bound for timeouts, and no number after an outage (E-249)", async () => {
   const gateway = await start("unbounded", "");
   let isDone = false;

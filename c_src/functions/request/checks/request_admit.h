@@ -11,8 +11,8 @@
 /* The failure of a call that may already have run, and finds no free slot for its retry. */
 extern const struct failure admit_no_room_for_retry;
 
-/* Returns whether one of the operator's limits would make the request wait now. Calls in other workers are not
- * considered. */
+/* Returns whether one of the operator's limits would make the request wait now. Calls in other workers count only
+ * towards the asker's share. */
 bool admit_would_wait(struct request *r);
 /* Calls go_on when the request has a slot in each of its limits, which may be at once. If the request is refused, go_on
  * gets the failure. */

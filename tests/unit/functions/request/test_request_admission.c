@@ -72,10 +72,16 @@ static void ask(unsigned times, uint32_t function, uint32_t user)
         model_ask(function, user);
 }
 
-static void crowd(uint32_t users)
+/* Each call has a user of its own, so that the calls can fill a bound. */
+static void crowd_asks(uint32_t users, uint32_t function)
 {
     for (uint32_t user = 0; user < users; user++)
-        model_ask(QUICK, user);
+        model_ask(function, user);
+}
+
+static void crowd(uint32_t users)
+{
+    crowd_asks(users, QUICK);
 }
 
 static struct running_view view_of(const char *name)
@@ -153,7 +159,7 @@ static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
     (void)state;
     begin(1, SYNC);
     assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){{.match = "svc/f1"}, 8, false}, 1));
-    ask(40, JOB, 0);
+    crowd_asks(40, JOB);
     bound("svc/f1", 4);
     model_pass(40 * SECOND);
     assert_int_equal(model.nodes[0].most_running, 8 + 4);
@@ -188,7 +194,7 @@ static void a_backlog_reaches_a_node_that_comes(void **state)
     begin(2, SYNC ", response_type: :none");
     on_first_node = (struct work){.us = 4 * SECOND};
     model_set_down(1, true);
-    ask(20, QUICK, 0);
+    crowd(20);
     model_set_down(1, false);
     model_pass(2 * SECOND);
     assert_int_equal(model.nodes[1].calls, 16);
@@ -287,7 +293,7 @@ static void an_excepted_function_takes_no_place(void **state)
 static uint64_t refused_beside_jobs(void)
 {
     begin(1, SYNC);
-    ask(12, JOB, 0);
+    crowd_asks(12, JOB);
     assert_int_equal(model.nodes[0].running, 3);
     model_offer(10, 10, 1);
     model_pass(10 * SECOND);
@@ -306,12 +312,12 @@ static void jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush(void **
     (void)state;
     begin(1, SYNC);
     model_offer(200, 1, 1);
-    ask(3, JOB, 0);
+    crowd_asks(3, JOB);
     model_offer(200, 1, 1);
     assert_int_equal(view_of("svc/f1").running, 3);
     model_pass(10 * SECOND);
     bound("svc/f1", 4);
-    ask(9, JOB, 0);
+    crowd_asks(9, JOB);
     assert_int_equal(model.nodes[0].running, 4);
     finish();
 }
@@ -323,7 +329,8 @@ static uint64_t refused_beside_a_backlog(uint32_t users)
     bound("svc/f1", 4);
     for (uint32_t i = 0; i < 400 * users; i++)
         model_ask(JOB, i % users);
-    assert_in_range(view_of("svc/f1").waiting, 296, 300 * users - 4);
+    const uint32_t running = users == 1 ? 2 : 4;
+    assert_in_range(view_of("svc/f1").waiting, 300 - running, 300 * users - running);
     assert_in_range(model.world.metrics.value[METRIC_REQUESTS_KEPT_BYTES], 1, 2 << 20);
     crowd(users);
     return finish().refused;

@@ -1,4 +1,4 @@
-/* test_request_bounds.c: the operator's bound on running calls (E-240, E-241). */
+/* test_request_bounds.c: the operator's bound on running calls (E-240, E-241, E-3105). */
 #include "unit.h"
 
 #include "load_model.h"
@@ -47,6 +47,13 @@ static void ask(unsigned times, uint32_t function, uint32_t user)
         model_ask(function, user);
 }
 
+/* Each call has a user of its own, so that the calls can fill a bound. */
+static void crowd(unsigned users, uint32_t function)
+{
+    for (uint32_t user = 0; user < users; user++)
+        model_ask(function, user);
+}
+
 static void a_rush_is_answered_from_its_first_second(void **state)
 {
     (void)state;
@@ -65,8 +72,8 @@ static void other_functions_are_not_bound(void **state)
     (void)state;
     begin(", timeout: 5000", takes_a_second);
     bound("svc/f0", 2);
-    ask(5, 0, 1);
-    ask(5, 1, 1);
+    crowd(5, 0);
+    crowd(5, 1);
     assert_int_equal(model.nodes[0].running, 2 + 5);
     model_pass(4 * SECOND);
     assert_int_equal(model_tally(1, 0, 4).useful, 5);
@@ -79,10 +86,11 @@ static void those_who_wait_take_turns(void **state)
     (void)state;
     begin(", timeout: 5000", pooled);
     bound("svc/*", 2);
-    ask(400, 0, 1);
+    ask(200, 0, 1);
+    ask(200, 0, 3);
     assert_int_equal(model.nodes[0].running, 2);
     ask(3, 1, 2);
-    model_pass(100 * MS);
+    model_pass(130 * MS);
     assert_int_equal(model.seconds[1][0].useful, 3);
 }
 
@@ -92,8 +100,8 @@ static void a_call_under_two_bounds_holds_neither_while_it_waits(void **state)
     begin(", timeout: 60000", takes_a_second);
     const struct bound_settings both[] = {{{.match = "svc/*"}, 3, false}, {{.match = "svc/f0"}, 1, false}};
     assert_true(gateway_set_bounds(model.world.gw, both, 2));
-    ask(4, 0, 1);
-    ask(2, 1, 2);
+    ask(4, 0, 2);
+    crowd(2, 1);
     assert_int_equal(model.nodes[0].running, 3);
     model_pass(5 * SECOND);
     assert_int_equal(model_tally(2, 0, 5).useful, 6);
@@ -105,7 +113,7 @@ static void acknowledged_calls_wait_until_they_can_run(void **state)
     (void)state;
     begin(", timeout: 5000, response_type: :none", takes_a_second);
     bound("svc/*", 2);
-    ask(60, 0, 1);
+    crowd(60, 0);
     model_pass(31 * SECOND);
     assert_int_equal(model.nodes[0].calls, 60);
     assert_int_equal(model.nodes[0].most_running, 2);
@@ -183,7 +191,7 @@ static void a_reload_changes_the_bound_of_calls_that_wait(void **state)
     (void)state;
     begin(", timeout: 60000", takes_a_second);
     bound("svc/*", 2);
-    ask(10, 0, 1);
+    crowd(10, 0);
     bound("svc/*", 4);
     model_pass(MS);
     assert_int_equal(model.nodes[0].running, 4);
@@ -192,12 +200,127 @@ static void a_reload_changes_the_bound_of_calls_that_wait(void **state)
     assert_int_equal(model.nodes[0].running, 10);
 }
 
+/* ---- a user's share (E-3105) ---- */
+
+static struct work first_is_slow(const struct model_call *c)
+{
+    return (struct work){.us = c->function == 0 ? 1500 * MS : 20 * MS};
+}
+
+static void begin_shared(bool is_per_node)
+{
+    begin(", timeout: 5000", first_is_slow);
+    const struct bound_settings set = {{.match = "svc/*"}, BOUND, is_per_node};
+    assert_true(gateway_set_bounds(model.world.gw, &set, 1));
+}
+
+static void one_user_holds_half_and_delays_nobody(void **state)
+{
+    for (int is_per_node = 0; is_per_node < 2; is_per_node++) {
+        if (is_per_node)
+            finish(state);
+        begin_shared(is_per_node);
+        ask(100, 0, 1);
+        for (uint32_t user = 2; user < 42; user++) {
+            assert_int_equal(model.nodes[0].running, BOUND / 2);
+            model_ask(1, user);
+            assert_int_equal(model.nodes[0].running, BOUND / 2 + 1);
+            model_pass(107 * MS);
+        }
+    }
+}
+
+static void two_users_get_a_third_each(void **state)
+{
+    (void)state;
+    begin_shared(false);
+    ask(50, 0, 1);
+    ask(50, 0, 2);
+    model_pass(3100 * MS);
+    assert_in_range(model.nodes[0].running, 2 * BOUND / 3, 2 * BOUND / 3 + 1);
+}
+
+/* Three rounds of 1.5 s: the last begins after more than half the timeout. */
+static void a_call_waits_its_whole_timeout_for_its_share(void **state)
+{
+    (void)state;
+    begin_shared(true);
+    ask(50, 0, 1);
+    model_pass(4900 * MS);
+    assert_int_equal(model_tally(1, 0, 5).refused, 0);
+    model_pass(3 * SECOND);
+    assert_int_equal(model.nodes[0].calls, 40);
+    assert_int_equal(model_tally(1, 0, 8).refused, 10);
+}
+
+static void a_call_that_met_a_full_bound_goes_on_waiting_for_its_share(void **state)
+{
+    (void)state;
+    begin_shared(false);
+    crowd(BOUND, 1);
+    ask(30, 0, BOUND);
+    model_pass(6 * SECOND);
+    assert_int_equal(model.nodes[0].calls, BOUND + 30);
+}
+
+static void a_users_reads_do_not_wait_behind_its_jobs(void **state)
+{
+    (void)state;
+    begin_shared(true);
+    fake_function(&model.world, "f0", ", nodes: [:n00@host], mfa: {M, :f0, [\"001\"]}, response_type: :none");
+    ask(30, 0, 1);
+    assert_int_equal(model.nodes[0].running, BOUND / 2);
+    ask(3, 1, 1);
+    assert_int_equal(model.nodes[0].running, BOUND / 2 + 3);
+}
+
+static struct work drawn_work(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = MS * (1 + unit_random() % 400)};
+}
+
+/* After each event, nobody waits who may take a free slot. */
+static void no_slot_is_idle_that_a_waiting_user_may_take(void **state)
+{
+    enum { USERS = 12, EVENTS = 3000 };
+    (void)state;
+    begin(", timeout: 300000", drawn_work);
+    bound("svc/*", BOUND);
+    for (unsigned event = 0; event < EVENTS; event++) {
+        const uint32_t busy = 1 + event / 100 % USERS;
+        ask(unit_random() % 40 == 0 ? 25 : unit_random() % 2, 0, (uint32_t)(unit_random() % busy));
+        model_pass(MS * (unit_random() % 60));
+        while (timers_next(&model.world.timers) <= model.world.timers.now_us + 1)
+            model_pass(1); /* A slot that came free in the last moment is offered by a timer. */
+        unsigned unanswered[USERS] = {0};
+        unsigned running_of[USERS] = {0};
+        const struct visit *v;
+        const struct model_call *c;
+        for (uint32_t pos = 0; (v = slots_next(&model.visits, &pos, NULL)) != NULL;)
+            unanswered[v->user] += !v->is_answered;
+        for (uint32_t pos = 0; (c = slots_next(&model.calls, &pos, NULL)) != NULL;)
+            running_of[c->user]++;
+        for (uint32_t user = 0; user < USERS; user++) {
+            assert_true(running_of[user] <= BOUND / 2);
+            assert_true(unanswered[user] == running_of[user] || running_of[user] >= BOUND - model.nodes[0].running);
+        }
+    }
+    assert_int_equal(model_tally(1, 0, MODEL_SECONDS).refused, 0);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_teardown(fn, finish)
     const struct CMUnitTest tests[] = {
         TEST(a_rush_is_answered_from_its_first_second),
         TEST(other_functions_are_not_bound),
+        TEST(one_user_holds_half_and_delays_nobody),
+        TEST(two_users_get_a_third_each),
+        TEST(a_call_waits_its_whole_timeout_for_its_share),
+        TEST(a_call_that_met_a_full_bound_goes_on_waiting_for_its_share),
+        TEST(a_users_reads_do_not_wait_behind_its_jobs),
+        TEST(no_slot_is_idle_that_a_waiting_user_may_take),
         TEST(those_who_wait_take_turns),
         TEST(a_call_under_two_bounds_holds_neither_while_it_waits),
         TEST(acknowledged_calls_wait_until_they_can_run),

@@ -307,7 +307,7 @@ static void a_cached_list_does_not_take_a_sticky_value_from_a_newer_node(void **
 static void queue_jobs(const char *fields, unsigned count)
 {
     both_offer(fields);
-    set_bound(4);
+    set_bound(8); /* The one client gets half. */
     for (unsigned i = 0; i < count; i++)
         ask_for(i);
     pass_ms(100);
