@@ -30,7 +30,6 @@ enum flag {
     FLAG_ADMIN_ADDRESS,
     FLAG_ADMIN_PORT,
     FLAG_WORKERS,
-    FLAG_DEFAULTS,
     FLAG_KINDS
 };
 
@@ -56,12 +55,6 @@ bool flag_is_switch(enum flag kind);
 /* Returns "--application" or "--service", which messages use in place of a file's name. Returns NULL if neither was
  * given, so that a file is needed. */
 const char *flags_source(const struct flags *f);
-
-/* Returns false, with an error in the report, if --defaults names a release that is refused. */
-bool flags_accept_defaults(const struct flags *f, struct config_report *report) MUST_CHECK;
-/* As config_load(), but --defaults, the only flag that goes with a file, wins over the file's own. */
-struct server_config *flags_file_config(const struct flags *f, const char *file,
-                                        struct config_report *report) MUST_CHECK;
 
 /* Completes a node name without a host in room, as --sname does, with this machine's name up to the first dot. Returns
  * any other text as it is. The first call may block. */

@@ -1,5 +1,5 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
-// docs/README.md, name only options that exist, and cite no numbered fact. None writes `defaults`.
+// docs/README.md, name only options that exist, and cite no numbered fact.
 // The README has the commands of the guides. No section for users is empty, and no task leads into docs/internals.
 // Usage: node tests/checks/pages.js [--words], which also prints the words of each page.
 "use strict";
@@ -8,8 +8,6 @@ const fs = require("node:fs");
 const path = require("node:path");
 
 const CONTENTS = "docs/README.md";
-// The pages that explain `defaults`.
-const EXPLAINS_DEFAULTS = /\/(configuration|upgrading)\.md$/;
 const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
@@ -90,11 +88,6 @@ function checkOptions(file) {
   }
 }
 
-function checkDefaults(file) {
-  for (const [text] of read(file).matchAll(/defaults[:=", ]+\d+\.\d+/g))
-    problem(file, `it has ${text}, which only an upgrade needs`);
-}
-
 function checkCommandsOfGuides() {
   const rows = [...read("README.md").matchAll(/\| `((?:mix )?beamgate[ .].*)` \| \[.*\]\((.*)\) \|/g)];
   if (!rows.length) problem("README.md", "it has no table of commands and guides");
@@ -124,7 +117,6 @@ checkCommandsOfGuides();
 for (const file of userPages) {
   checkOptions(file);
   if (file !== CONTENTS) checkInternals(file, read(file));
-  if (!EXPLAINS_DEFAULTS.test(file)) checkDefaults(file);
   for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
 }
 const manual = userPages.filter((file) => file.startsWith("docs/"));

@@ -43,18 +43,9 @@ expect "--check tells what is missing too" 78 'the key "sockets" is missing' "$b
 expect "--check without a cookie is a warning" 0 'warning: names no cookie' "$bin" --check "$tmp/no_cookie.yml"
 expect "--check without a name is a warning" 0 'warning: no node name' "$bin" --check "$tmp/no_name.yml"
 expect "--check sees a bad --name" 78 '--name: "x" is not a node name' "$bin" --check "$tmp/good.yml" --name x
-{ cat "$tmp/good.yml" && echo 'defaults: 1.2'; } >"$tmp/older.yml"
-{ cat "$tmp/good.yml" && echo 'defaults: 1.3'; } >"$tmp/marked.yml"
 # Prints the exit code, and then the lines of stderr as one.
 stderr_of='said=$("$@" 2>&1 >/dev/null); echo "$?:$said" | paste -s -d "|"'
-expect "--check is silent without defaults" 0 '^0:$' sh -c "$stderr_of" sh "$bin" --check "$tmp/good.yml"
-expect "--check is silent about defaults: 1.3" 0 '^0:$' sh -c "$stderr_of" sh "$bin" --check "$tmp/marked.yml"
-expect "older defaults name the upgrade page" 78 'older.yml:[0-9]+: defaults: "1.2" .*docs/upgrading.md' \
-    "$bin" --check "$tmp/older.yml"
-expect "--defaults wins over the file's number" 0 '^0:$' \
-    sh -c "$stderr_of" sh "$bin" --check "$tmp/older.yml" --defaults 1.3
-expect "an older --defaults names the flag and the upgrade page" 78 '^--defaults: "0.4" .*docs/upgrading.md' \
-    "$bin" --check "$tmp/marked.yml" --defaults 0.4
+expect "--check is silent about a good file" 0 '^0:$' sh -c "$stderr_of" sh "$bin" --check "$tmp/good.yml"
 expect "--check sees a bad --log-level" 78 '--log-level: "loud" is not a level' \
     "$bin" --check "$tmp/good.yml" --log-level loud
 expect "a readable cookie file is a warning" 0 'warning: others can read this cookie file; run: chmod 600' \

@@ -37,9 +37,6 @@ const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "
 let ownVersion;
 const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));
 
-// Release 1.3.0 behaves as today's program only if it is told `defaults: 1.3`.
-const needsDefaults = (binary) => / 1\.3\./.test(versionOf(binary));
-
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 // Rejects with what (a text or a function that makes one) when the promise takes longer than ms.
@@ -428,7 +425,6 @@ class Run {
       .replaceAll("@COOKIE_FILE@", this.cookieFile)
       .replaceAll("@ROOT@", ROOT);
     if (!text.endsWith("\n")) text += "\n"; // Tests append lines to the file.
-    if (needsDefaults(binary) && !/^defaults:/m.test(text)) text += "defaults: 1.3\n";
     if (this.borrows) text = withRequests(text, "borrow_configs: true");
     const watched = isWatched(text, { env: { ...this.env, ...env }, via });
     if (watched && ALL_WATCHERS) text = withAllWatchers(text);
@@ -494,4 +490,4 @@ const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 const asLibrary = (text) =>
   withRequests(untypedErrors(text), "spec_arguments: false, borrow_configs: true, sort_nodes: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };

@@ -102,15 +102,10 @@ static bool asks_scope_checks(const struct request *r)
     return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED && r->gw->o.set.scope_check_interval_ms > 0;
 }
 
-/* The package of 1.3 makes only the simplest check without this key, so every @expose stream gets it. */
-static bool asks_strict_checks(const struct request *r)
-{
-    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED;
-}
-
 static bool asks_permission_check(const struct request *r)
 {
-    return asks_strict_checks(r) && r->fc->permission_callback.present && !r->fc->callback_of_args;
+    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED && r->fc->permission_callback.present &&
+           !r->fc->callback_of_args;
 }
 
 /* Appends {Module, Function, {Request, ...}}: the call of the permission callback that allowed the stream, so that the
@@ -130,7 +125,7 @@ static void put_permission_check(const struct request *r, const struct asked *a,
 uint32_t producer_key_count(const struct request *r)
 {
     return (uint32_t)encoding_suits_stream(r) + (credit_applies(r) ? CREDIT_KEY_COUNT : 0) +
-           (uint32_t)asks_scope_checks(r) + (uint32_t)asks_strict_checks(r) + (uint32_t)asks_permission_check(r);
+           (uint32_t)asks_scope_checks(r) + (uint32_t)asks_permission_check(r);
 }
 
 void producer_put_pairs(const struct request *r, const struct asked *a, struct buf *out)
@@ -142,10 +137,6 @@ void producer_put_pairs(const struct request *r, const struct asked *a, struct b
     if (asks_scope_checks(r)) {
         term_put_atom(out, "scope_check_interval_ms");
         term_put_uint(out, r->gw->o.set.scope_check_interval_ms);
-    }
-    if (asks_strict_checks(r)) {
-        term_put_atom(out, "strict_checks");
-        term_put_atom(out, "true");
     }
     if (asks_permission_check(r))
         put_permission_check(r, a, out);

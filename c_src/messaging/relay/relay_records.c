@@ -9,8 +9,7 @@
  * A stamp is {Counter, Gateway}. Ends are the member's connections on the gateway that tells, and Since its counter when the
  * newest was made.
  *
- * In a list, the origin of its group stands before each record, as a number. A record may also come as {Record}, as
- * release 1.3 sends it.
+ * In a list, the origin of its group stands before each record, as a number.
  */
 #include "relay_internal.h"
 
@@ -230,10 +229,8 @@ static int take_kept(struct relay *r, enum relay_origin origin, struct term_read
 /* What is no record is passed over: a later version may tell more. */
 static int take_record(struct relay *r, uint16_t from, enum relay_origin origin, struct slice record)
 {
-    struct term_reader t = term_reader(record), inner = t;
+    struct term_reader t = term_reader(record);
     uint32_t arity;
-    if (term_read_tuple(&inner, &arity) == BG_OK && arity == 1)
-        t = inner;
     if (term_read_tagged(&t, "member", &arity) == BG_OK)
         return arity == 10 ? take_member(r, from, origin, &t) : BG_OK;
     if (term_read_tagged(&t, "kept", &arity) == BG_OK)

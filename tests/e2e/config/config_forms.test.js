@@ -103,7 +103,6 @@ sockets:
       const { status, stdout } = spawnSync(BINARY, [word], { cwd: dir, encoding: "utf8" });
       assert.equal(status, 0);
       assert.match(stdout, /^Examples:\n {2}beamgate run -- .*\n(.*\n)* {2}beamgate --application /m);
-      assert.doesNotMatch(stdout.split("Examples:")[1], /--defaults/);
     }
   });
 });

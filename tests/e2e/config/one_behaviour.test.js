@@ -1,4 +1,4 @@
-// A gateway needs no `defaults`. The line only marks what a file was written for, and changes nothing.
+// A gateway is safe with no option that says so.
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
@@ -13,45 +13,22 @@ sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]
 `;
 let run;
 
-function check(more, ...flags) {
+function check(more) {
   const file = `${run.dir}/checked.yml`;
   const text = FILE.replace("@NAME@", "a@127.0.0.1").replace("@COOKIE_FILE@", run.cookieFile).replace("@PORT@", 4000);
   fs.writeFileSync(file, `${text}${more}\n`);
-  const { status, stderr } = spawnSync(BINARY, ["--check", file, ...flags], { env: run.env, encoding: "utf8" });
+  const { status, stderr } = spawnSync(BINARY, ["--check", file], { env: run.env, encoding: "utf8" });
   return [status, stderr];
-}
-
-async function optionsWith(more) {
-  const gateway = await run.gateway(FILE + more);
-  const rows = (await ctl(gateway, "--json", "config")).json;
-  await gateway.stop();
-  const isOwn = ({ option }) => ["defaults", "listen.port"].includes(option);
-  return Object.fromEntries(rows.filter((row) => !isOwn(row)).map(({ option, value }) => [option, value]));
 }
 
 before(async () => (run = await Run.start()));
 after(() => run?.stop());
 
-it("gives a file the same options with and without the line, and checks running streams", async () => {
-  const usual = await optionsWith("");
-  assert.equal(Number(usual["requests.scope_check_interval_ms"]), 300000);
-  for (const release of ["1.3", "2.0"]) assert.deepEqual(await optionsWith(`defaults: ${release}\n`), usual, release);
-});
-
-it("says nothing about a missing line, nor about 1.3 or 2.0", () => {
-  for (const line of ["", "defaults: 1.3", "defaults: 1.3.0", "defaults: 2.0"])
-    assert.deepEqual(check(line), [0, ""], line);
-});
-
-it("refuses an older release, and names the page on upgrades", () => {
-  for (const [status, said] of [check("defaults: 0.1"), check("defaults: 1.2"), check("", "--defaults", "1.2")]) {
-    assert.equal(status, 78);
-    assert.match(said, /docs\/upgrading\.md/);
-  }
-});
-
-it("lets the flag win over the file's number", () => {
-  assert.deepEqual(check("defaults: 0.4", "--defaults", "1.3"), [0, ""]);
+it("checks running streams", async () => {
+  const gateway = await run.gateway(FILE);
+  const rows = (await ctl(gateway, "--json", "config")).json;
+  await gateway.stop();
+  assert.equal(Number(rows.find(({ option }) => option === "requests.scope_check_interval_ms").value), 300000);
 });
 
 it("takes a deleted option for an unknown key, and names its line", () => {

@@ -18,8 +18,7 @@ const [SITE, WWW, OLD, NEW] = ["example.com", "www.example.com", "old.example.co
 const STAGING = "https://acme-staging-v02.api.letsencrypt.org/directory";
 const RENEWAL_MS = 180000;
 // One file serves this release and the last.
-const REST = `defaults: 1.3
-node: {name: move@127.0.0.1, cookie_file: "@COOKIE_FILE@"}
+const REST = `node: {name: move@127.0.0.1, cookie_file: "@COOKIE_FILE@"}
 control: {socket: "@SOCKET@"}
 drain: {delay_ms: 0}
 workers: 2

@@ -136,7 +136,7 @@ describe(`an upgrade from ${version}`, { skip }, () => {
   it("works the other way round: this release's parent supervises its workers", async () => {
     await gateway.stop();
     rig.install(BINARY, program);
-    gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer", more: "defaults: 1.3\n" });
+    gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer" });
     rig.install(RELEASE, program);
     await gateway.json("upgrade");
     await gateway.replaceAll();

@@ -1,5 +1,5 @@
 // A team goes from the last release to this one, and back, without a lost call: by `ctl upgrade`, by a restart, and
-// in a fleet. Its file keeps `defaults: 1.3`, and its node keeps the last release's Mix package.
+// in a fleet. Its node keeps the last release's Mix package.
 // @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
@@ -37,8 +37,7 @@ let count = 0;
 // A gateway that restarts under its name finds its snapshot.
 const start = (name, binary, more = "") =>
   run.gateway(
-    `defaults: 1.3
-node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+    `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]
 services: [{service: journal, nodes: [svc@127.0.0.1], module: Journal, function: get_config}]
@@ -151,14 +150,9 @@ describe("a team on the last release", { skip: RELEASE.skip || LINUX_ONLY }, () 
     const gateway = await start("refused", program, "workers: 1");
     const [writers, sound] = [startWriters(t, () => [gateway]), fs.readFileSync(gateway.file, "utf8")];
     install(BINARY, program);
-    for (const [text, reason] of [
-      [sound.replace("defaults: 1.3", "defaults: 1.2"), /docs\/upgrading\.md/],
-      [`${sound}requests: {field_errors: true}\n`, /field_errors/],
-    ]) {
-      fs.writeFileSync(gateway.file, text);
-      assert.equal((await ctl(gateway, "upgrade")).code, 1);
-      await gateway.waitLine(reason);
-    }
+    fs.writeFileSync(gateway.file, `${sound}defaults: 1.3\n`);
+    assert.equal((await ctl(gateway, "upgrade")).code, 1);
+    await gateway.waitLine(/unknown.*defaults/);
     await writers.assertEachRanOnce();
   });
 
