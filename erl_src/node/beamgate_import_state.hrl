@@ -39,8 +39,8 @@ state_notes(Callers) ->
 %% Returns what else one must know to turn a call of that function into an rpc.
 -spec rpc_advice(atom()) -> [iodata()].
 rpc_advice(F) when F =:= add_global_limit; F =:= remove_global_limit; F =:= set_global_limits; F =:= update_config;
-                   F =:= update_rate_limit_config; F =:= rl_global ->
-    ["An rpc that changes rate limits needs update_rate_limit_config in security.admin_actions."];
+                   F =:= update_rate_limit_config; F =:= rl_global; F =:= reset_rate_limit ->
+    ["An rpc that changes or resets rate limits needs update_rate_limit_config in security.admin_actions."];
 rpc_advice(F) when F =:= add; F =:= batch_add ->
     ["Keep a ConfigDb.add at the application's start as it is, if the file pulls that service from the old gateway."];
 rpc_advice(create_group) ->

@@ -21,9 +21,14 @@ lines(Entries, Indent) ->
 
 %% Returns entries with a key that no release accepts, so that the file is refused until the user has removed its line.
 -spec shut(Why :: iodata()) -> [entry()].
-shut(Why) ->
-    [{comment, Why}, {remove_this_line_when_done, true},
-     {note, [Why, " The file is refused until you remove its line `remove_this_line_when_done`."]}].
+shut(Why) -> shut_for([Why]).
+
+%% A map can have that key only once, so its reasons are given together.
+-spec shut_for(Reasons :: [iodata()]) -> [entry()].
+shut_for(Reasons) ->
+    [{comment, Why} || Why <- Reasons] ++ [{remove_this_line_when_done, true} || Reasons =/= []]
+    ++ [{note, [Why, " The file is refused until you remove its line `remove_this_line_when_done`."]}
+        || Why <- Reasons].
 
 -spec numbered([T]) -> [{pos_integer(), T}].
 numbered(List) -> lists:zip(lists:seq(1, length(List)), List).

@@ -97,4 +97,5 @@ fun_config(RequestType, Function, ArgTypes, ArgOrders) ->
       retry => nil,
       before_execute => nil,
       after_execute => nil,
-      hook_timeout => 5000}.
+      hook_timeout => 5000,
+      result_encoder => nil}.

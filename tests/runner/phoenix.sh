@@ -39,7 +39,7 @@ test_gen_api() {
     export PHOENIX_GEN_API=compare
     [ -z "${RECORD:-}" ] || PHOENIX_GEN_API=record
     compile tests/gen_api phoenix-gen-api
-    e2e gen_api gen_api_guide moving_guide import_guards import_routes call_life overload lost_packets
+    e2e gen_api gen_api_guide moving_guide import_guards import_pushes import_routes call_life overload lost_packets
 }
 
 test_dashboard() {

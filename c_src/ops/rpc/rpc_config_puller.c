@@ -110,6 +110,7 @@ static bool refuses_nodes(const struct config_api *a, struct slice term, struct 
  * (S-060) instead of being passed over. */
 static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct buf *out)
 {
+    const struct config_api *a = ctx;
     int (*take)(const struct config_api *, const struct rpc_call *, struct slice, struct err *) =
         slice_is(call->function, "add") ? add_service : delete_service;
     struct term_reader r = term_reader(call->argv[0]), check;
@@ -123,6 +124,8 @@ static enum rpc_outcome change(void *ctx, const struct rpc_call *call, struct bu
         if (term_skip(&check, &item) != BG_OK || !fun_config_field(item, "__struct__", &name) ||
             !term_is_atom(name, struct_name))
             return rpc_argument_error(out, slice_str(e.text));
+    if (take == add_service && a->refuses_pushes) /* S-022: the service's functions would be served all the same */
+        return rpc_put_error(out, "push_disabled");
     check = r;
     for (uint32_t i = 0; take == add_service && i < n && term_skip(&check, &item) == BG_OK; i++)
         if (refuses_nodes(ctx, item, out))
@@ -287,7 +290,10 @@ static enum rpc_outcome puller_status(void *ctx, const struct rpc_call *call, st
 static enum rpc_outcome pull(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct config_api *a = ctx;
-    config_puller_pull(a->puller, slice_is(call->function, "force_pull"));
+    bool is_forced = slice_is(call->function, "force_pull");
+    if (is_forced && a->refuses_pushes)
+        return rpc_put_error(out, "push_disabled");
+    config_puller_pull(a->puller, is_forced);
     return rpc_put_atom(out, "ok");
 }
 

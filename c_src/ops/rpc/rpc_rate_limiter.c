@@ -196,6 +196,8 @@ static enum rpc_outcome reset(void *ctx, const struct rpc_call *call, struct buf
     struct one_value v;
     if (!read_value(call, &v))
         return RPC_ERROR;
+    if (!config_allows(a->config, "update_rate_limit_config"))
+        return rpc_put_error(out, "admin_action_denied");
     if (a->limiter)
         rate_limiter_reset(a->limiter, v.scope, v.key, v.value);
     tell_reset(a, call);

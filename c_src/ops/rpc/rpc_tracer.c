@@ -6,6 +6,7 @@
  */
 #include "ops/rpc/tracer.h"
 
+#include "base/text.h"
 #include "cluster/otp/rpc_args.h"
 #include "codec/term_pairs.h"
 
@@ -51,8 +52,9 @@ static void disable(struct tracer *tracer, bool user, struct slice text)
 static enum rpc_outcome rpc_change(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     const struct trace_api *api = ctx;
-    bool user = slice_is(call->function, "enable_user_id") || slice_is(call->function, "disable_user_id");
-    bool on = slice_is(call->function, user ? "enable_user_id" : "enable_request_type");
+    struct slice subject = call->function;
+    bool on = slice_is(slice_split(&subject, '_'), "enable");
+    bool user = slice_is(subject, "user_id") || slice_is(subject, "trace_user_id");
     struct term_reader r = term_reader(call->argv[0]);
     struct slice text;
     uint32_t n = 1;
@@ -136,7 +138,8 @@ static enum rpc_outcome rpc_status(void *ctx, const struct rpc_call *call, struc
     return RPC_RETURN;
 }
 
-#define TRACER "Elixir.PhoenixGenApi.Tracer"
+#define LIBRARY "Elixir.PhoenixGenApi"
+#define TRACER LIBRARY ".Tracer"
 
 static const struct rpc_entry entries[] = {
     {TRACER, "enable_request_type", 1, rpc_change},
@@ -149,6 +152,11 @@ static const struct rpc_entry entries[] = {
     {TRACER, "set_enabled", 1, rpc_set_enabled},
     {TRACER, "clear", 0, rpc_clear},
     {TRACER, "status", 0, rpc_status},
+    {LIBRARY, "enable_trace_request_type", 1, rpc_change},
+    {LIBRARY, "disable_trace_request_type", 1, rpc_change},
+    {LIBRARY, "enable_trace_user_id", 1, rpc_change},
+    {LIBRARY, "disable_trace_user_id", 1, rpc_change},
+    {LIBRARY, "tracer_status", 0, rpc_status},
 };
 
 struct rpc_group rpc_tracer(struct trace_api *api)

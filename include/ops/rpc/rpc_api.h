@@ -26,6 +26,7 @@ struct config_api {
     struct telemetry *telemetry;   /* NULL: no events are made */
     struct rpc_later *later;       /* for large pushes */
     struct offer_store *offers;    /* NULL: none */
+    bool refuses_pushes;           /* push.enabled is false */
 };
 struct rpc_group rpc_config_db(struct config_api *a);
 struct rpc_group rpc_config_failed(struct config_api *a);

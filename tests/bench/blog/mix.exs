@@ -17,7 +17,7 @@ defmodule Blog.MixProject do
   defp deps do
     packages =
       [ecto_sql: "~> 3.14", postgrex: "~> 0.22", phoenix: "~> 1.8.0", bandit: "~> 1.5", jason: "~> 1.4"] ++
-        if(@nestru, do: [phoenix_gen_api: "~> 2.22.0", nestru: "~> 1.0"], else: [])
+        if(@nestru, do: [phoenix_gen_api: "~> 2.25.1", nestru: "~> 1.0"], else: [])
 
     case System.get_env("DEPS_DIR") do
       nil -> packages

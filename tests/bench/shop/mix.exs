@@ -8,7 +8,7 @@ defmodule Shop.MixProject do
   # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex.
   defp deps do
     packages =
-      [ecto_sql: "~> 3.14", postgrex: "~> 0.22", phoenix_gen_api: "~> 2.22.0"] ++
+      [ecto_sql: "~> 3.14", postgrex: "~> 0.22", phoenix_gen_api: "~> 2.25.1"] ++
         [phoenix: "~> 1.8.0", bandit: "~> 1.5", jason: "~> 1.4"]
 
     case System.get_env("DEPS_DIR") do

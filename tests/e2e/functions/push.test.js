@@ -360,6 +360,12 @@ describe("push.enabled (S-022, S-080)", () => {
     const gw = await run.gateway(bare(`${ACTIONS}push: {enabled: false}\n`), { name: "closed" });
     assert.doesNotMatch(gw.log(1000), WARNING);
     assert.equal(await push(gw), "{:error, :push_disabled}");
+    const puller = (fn, args) => svc.run(`:rpc.call(:'${gw.node}', PhoenixGenApi.ConfigPuller, :${fn}, [${args}])`);
+    const service = `%PhoenixGenApi.Structs.ServiceConfig{service: "s", nodes: [node()], module: M, function: :f}`;
+    assert.equal(await puller("add", `[${service}]`), "{:error, :push_disabled}");
+    assert.equal(await puller("force_pull", ""), "{:error, :push_disabled}");
+    assert.equal(await puller("get_services", ""), "%{}");
+    assert.equal(await puller("pull", ""), ":ok");
     assert.equal(await gw.metric("functions"), 0);
     await gw.stop();
   });

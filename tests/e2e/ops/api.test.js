@@ -122,8 +122,15 @@ describe("RateLimiter", () => {
       '{true, %{current_requests: 2, key: "u1", max_requests: 2, scope: :global, window_ms: 60000}}');
     await is(limiter("get_rate_limit_status", '"u1", :global, :user_id'),
       '[%{current_requests: 2, key: "u1", max_requests: 2, remaining: 0, scope: :global, window_ms: 60000}]');
-    await is(limiter("reset_rate_limit", '"u1", :global, :user_id'), ":ok");
-    await is(`hd(${limiter("get_rate_limit_status", '"u1", :global, :user_id')}).remaining`, "2");
+  });
+
+  it("resets a counter only with the admin action (S-080)", async () => {
+    for (const [gw, answer, remaining] of [["limited", "{:error, :admin_action_denied}", "1"], ["admin", ":ok", "2"]]) {
+      const counter = (fn) => call(gw, fn, '"u9", :global, :user_id');
+      await is(counter("check_rate_limit"), ":ok");
+      await is(counter("reset_rate_limit"), answer);
+      await is(`hd(${counter("get_rate_limit_status")}).remaining`, remaining);
+    }
   });
 
   it("checks a request by all limits that apply to it (E-072)", async () => {
@@ -191,6 +198,14 @@ describe("Tracer", () => {
     await is(tracer("traced", "enabled_request_types"), '["echo"]');
     await is(tracer("traced", "clear"), ":ok");
     await is(tracer("traced", "enabled?"), "false");
+
+    const main = (fn, args) => tracer("traced", fn, args).replace(".Tracer", "");
+    await is(main("enable_trace_request_type", '"echo"'), ":ok");
+    await is(main("enable_trace_user_id", '"u8"'), ":ok");
+    await is(`Enum.sort(${main("tracer_status")})`, '[enabled: true, request_types: ["echo"], user_ids: ["u8"]]');
+    await is(main("disable_trace_request_type", '"echo"'), ":ok");
+    await is(main("disable_trace_user_id", '"u8"'), ":ok");
+    await is(`${main("tracer_status")}.enabled`, "false");
     await gw.stop();
   });
 });

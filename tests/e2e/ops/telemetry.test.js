@@ -30,7 +30,8 @@ before(async () => {
   await run.beam("svc");
   const limits = "rate_limiter:\n  cleanup_interval_ms: 1000\n" +
     "  api_limits: [{service: user_service, request_type: limited, key: user_id, max_requests: 1, window_ms: 60000}]\n";
-  gateway = await run.gateway(`${config().replace("level: info", "level: debug")}\n${limits}`);
+  const actions = "security: {admin_actions: [update_rate_limit_config]}\n";
+  gateway = await run.gateway(`${config().replace("level: info", "level: debug")}\n${limits}${actions}`);
   peer = await run.beam("peer");
   assert.equal(await peer.run(TAP), ":ok");
   client = await (await Conn.open(gateway)).join("api:lobby");

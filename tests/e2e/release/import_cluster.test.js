@@ -76,21 +76,20 @@ it("import and health say that a restart would find no node, and their advice wo
   await gateway.stop();
 });
 
-it("carries the settings of PhoenixGenApi 2.25 over", async () => {
+it("carries the library's settings over", async () => {
   const old = await oldWith("settings", "");
   assert.doesNotMatch((await importFrom(old.node)).out, /enabled: false/);
   await old.run(`Application.put_all_env(phoenix_gen_api: [admin_actions: [], relay_trust_mode: :strict,
     relay_limits: %{max_group_size: 9}, max_configs_per_service: 1000, rate_limiter: [ip_address_source: :device_id,
     global_limits: [%{key: :ip_address, max_requests: 1, window_ms: 1000}]]])`);
   const { out, err } = await importFrom(old.node);
-  for (const text of ["push:\n  enabled: false", "trust_mode: strict\n  max_group_size: 9", "key: device_id"])
+  for (const text of ["by rpc.\n  enabled: false", "trust_mode: strict\n  max_group_size: 9", "key: device_id"])
     assert.ok(out.includes(text), text);
   assert.doesNotMatch(out + err, /dry_run|The setting/);
   assert.match(out, /max_function_versions: 127\n/);
   await old.run("Application.put_env(:phoenix_gen_api, :relay_limits, max_group_size: 9)");
   const ignored = await importFrom(old.node);
-  assert.doesNotMatch(ignored.out, /max_group_size/);
-  assert.match(ignored.err, /setting "relay_limits" "max_group_size" is not carried over/);
+  assert.doesNotMatch(ignored.out + ignored.err, /max_group_size/);
   await old.kill();
 });
 

@@ -104,6 +104,68 @@ it("shuts the file if its allowlist would let clients call a function that the l
   assert.match(await note("--auth", "remote:Bank.balance"), /refused until you remove/);
 });
 
+// Returns the notes that these settings add, and by how many lines they shut the file.
+async function importWith(settings) {
+  await old.run(`Application.put_all_env(phoenix_gen_api: ${settings})`);
+  const { out, err } = await importOld();
+  await old.run(`for {key, _} <- ${settings}, do: Application.delete_env(:phoenix_gen_api, key)`);
+  const notes = err.split("\n").filter((line) => !imported.err.includes(line));
+  return { out, notes, shut: out.split(SHUT).length - imported.out.split(SHUT).length };
+}
+
+it("stops at a setting that may restrict something and is not carried over, and says what to write", async () => {
+  const byIp = "global_limits: [%{key: :ip_address, max_requests: 1, window_ms: 1000}]";
+  const rows = /in `allow: \[\{service: users, nodes: \[a@host\]\}\]`/;
+  for (const [settings, ...texts] of [
+    ['[service_owners: %{"users" => :a@host}]', rows],
+    ["[config_source_binding: true]", /"config_source_binding" limits who may push.*`enabled: false`/],
+    ["[config_source_binding: true, service_owners: %{users: :a@host}]", /"config_source_binding"/, rows],
+    ["[pull_node_allowlist: []]", /Write node_allowlist: \[NODE/],
+    ["[reject_config_downgrades: :yes]", /Write its value as push.reject_downgrades/],
+    ['[unheard_of: "hidden-value", request: [depth: 3]]', /"request" "depth" is unknown/, /"unheard_of" is unknown/],
+    ...(REAL ? [] : [[`[rate_limiter: [ip_address_source: :service, ${byIp}]]`, /Choose a `key`/, /ip_address/]]),
+  ]) {
+    const { out, notes, shut } = await importWith(settings);
+    assert.deepEqual([shut, notes.length], [1, texts.length], `${settings}\n${notes.join("\n")}`);
+    texts.forEach((text, i) => assert.match(notes[i], text));
+    assert.doesNotMatch(out + notes, /hidden-value/);
+    const opened = await check(out.replace(new RegExp(`^ *${SHUT}.*\n`, "gm"), ""));
+    assert.equal(opened.code, 0, opened.err);
+  }
+});
+
+it("is silent about settings that mean nothing here, or are off", async () => {
+  const { out, notes } = await importWith(`[protect_internal_tables: true, config_failed_cleanup_interval: 1000,
+    trace_capture_args: false, log_verbose_payloads: true, tracer: [log_dir: "log"], protect_config_puller: true,
+    config_source_binding: false, service_owners: %{}, worker_pool: [stream_pool_size: 9, circuit_breaker_threshold: 3],
+    rate_limiter: [max_rate_limit_keys: 9, max_rate_limit_key_bytes: 64, instance_count: :auto]]`);
+  assert.deepEqual([out, notes], [imported.out, []]);
+});
+
+it("needs no list of those who may push if the library takes no push", async () => {
+  const { out, notes } = await importWith("[admin_actions: [], config_source_binding: true]");
+  assert.match(out, /^push:\n.*ConfigPuller.add.*\n {2}enabled: false\n/m);
+  assert.deepEqual(notes, []);
+});
+
+it("stops at a struct whose Nestru.Encoder a service lacks, even if another node has it", async (t) => {
+  const STRUCT = "defmodule Account, do: defstruct([:name, :ssn]); :ok";
+  const ENCODER = REAL
+    ? "defimpl Nestru.Encoder, for: Account, do: def(gather_fields_from_struct(a, _), do: {:ok, %{name: a.name}}); :ok"
+    : "defmodule Nestru.Encoder.Account, do: def(__impl__(:for), do: Account); :ok";
+  const second = REAL ? await realNode(run, "second") : await run.beam("second");
+  t.after(() => second.kill());
+  for (const gateway of [old, second]) for (const code of [STRUCT, ENCODER]) await gateway.run(code);
+  await old.run(`true = Node.connect(:"${second.node}")`);
+  assert.equal((await importWith("[]")).shut, 0, "no service has the struct");
+  await svc.run(STRUCT);
+  const { notes, shut } = await importWith("[]");
+  assert.equal(shut, 1);
+  assert.match(notes[0], /Nestru.Encoder for "Account", which "svc@127.0.0.1" lacks.* refused until you remove/);
+  await svc.run(ENCODER);
+  assert.equal((await importWith("[]")).shut, 0);
+});
+
 it("leaves out and names the channels that take no events", () => {
   assert.match(imported.err, /The channel "Odd.Listens" .* not carried over.* checks .* would be lost/);
   assert.match(imported.err, /socket "\/news" .* not carried over.* "Odd.Listens"/);

@@ -23,7 +23,6 @@ const SETTINGS = `[
   mfa_allowlist: [{Shop, :get}, {Old.Code, :where}, Old.Shared],
   admin_actions: [:push_config, :enable_tracing],
   request: [max_payload_bytes: 500_000],
-  unheard_of: "hidden-value",
   rate_limiter: [global_limits: [%{key: :ip_address, max_requests: 1, window_ms: 60_000}],
     api_limits: [%{service: "shop", request_type: "limited", key: :user_id, max_requests: 1, window_ms: 600_000}]]]`;
 const SERVICE = `defmodule Shop do
@@ -137,7 +136,7 @@ it("the import prints a file that passes the check, shows no secret and changes 
   assert.deepEqual([result.code, result.stdout], [0, "beamgate.yml: good\n"], result.stderr);
   file = fs.readFileSync(path.join(run.dir, "beamgate.yml"), "utf8");
   notes = result.stderr;
-  for (const secret of [SECRET, PUSH_TOKEN, run.cookie, "hidden-value", "\u001b"])
+  for (const secret of [SECRET, PUSH_TOKEN, run.cookie, "\u001b"])
     assert.ok(!(file + notes).includes(secret), secret);
   assert.equal(await old.run(STATE), state);
   await eventually(async () => (await old.run("Node.list(:hidden)")) === "[]", "the import has left");
@@ -167,8 +166,8 @@ it("it carries the settings over, and lists what it cannot", () => {
     assert.ok(file.includes(` ${line}\n`), line);
   assert.doesNotMatch(file, /^defaults:/m);
   for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not call/, /event "message:new"/,
-    /"Old.PublicChannel" intercepts/,
-    /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/,
+    /"Old.PublicChannel" intercepts/, /"Old.PublicChannel" serves guests.*\{type: none\}/,
+    /join\/3 of "Old.UserChannel"/, /limits by ip_address/, /services push: "users"/, /pushes of "users"/,
       /"Old.Code.mask"/, /permission callback "Old.Code.allow" on its service/])
     assert.match(notes, note);
 });

@@ -13,7 +13,8 @@ let run, svc, gateway, snapshot;
 
 async function start() {
   gateway = await startWorkers(run, 3, {
-    more: `push: {snapshot_file: ${snapshot}}\nsecurity: {admin_actions: [update_rate_limit_config]}\n`,
+    more: `push: {snapshot_file: ${snapshot}}
+security: {admin_actions: [update_rate_limit_config, enable_tracing, disable_tracing]}\n`,
     edit: (text) => text.replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n'),
   });
   await gateway.whole();
@@ -67,6 +68,13 @@ describe("a change by rpc on one of three workers", () => {
       assert.ok(conns.push(await open()) < 100, "a worker gets no clients");
     assert.equal(await svc.run(`:rpc.call(${NODES[1]}, Beamgate, :disconnect, ["users:ann"])`), `${conns.length}`);
     for (const conn of conns) assert.equal((await conn.closed).code, 1001);
+  });
+
+  it("traces a user on all of them", async () => {
+    for (const [change, users] of Object.entries({ enable: '["ann"]', disable: "[]" })) {
+      assert.equal(await svc.run(`:rpc.call(${NODES[1]}, PhoenixGenApi, :${change}_trace_user_id, ["ann"])`), ":ok");
+      assert.equal(await svc.run(onEach("Tracer", "enabled_user_ids")), thrice(users));
+    }
   });
 
   it("attaches a telemetry handler to all of them", async () => {

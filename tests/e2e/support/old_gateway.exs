@@ -13,8 +13,9 @@ end
 
 defmodule PhoenixGenApi.ConfigPuller do
   def get_services do
-    services = Application.get_env(:phoenix_gen_api, :gen_api)[:service_configs]
-    Map.new(services, &{&1.service, struct(PhoenixGenApi.Structs.ServiceConfig, &1)})
+    listed = Application.get_env(:phoenix_gen_api, :gen_api)[:service_configs]
+    pushed = for {_, push} <- Agent.get(PhoenixGenApi.ConfigReceiver, & &1), push.module, do: Map.from_struct(push)
+    Map.new(listed ++ pushed, &{&1.service, struct(PhoenixGenApi.Structs.ServiceConfig, &1)})
   end
 
   # A test that deletes a function says what was pulled.
@@ -74,7 +75,6 @@ defmodule PhoenixGenApi do
       @override Keyword.get(options, :override_user_id, true)
       @verify Keyword.get(options, :require_verified_user_id, true)
 
-      # The closure is new in 2.25.
       def handle_in(@event, payload, socket) do
         PhoenixGenApi.LogContext.with_context([], fn -> do_handle_in(payload, socket) end)
       end
@@ -186,7 +186,7 @@ end
 
 defmodule Old do
   def start(settings) do
-    :ok = :application.load({:application, :phoenix_gen_api, vsn: ~c"2.25.0"})
+    :ok = :application.load({:application, :phoenix_gen_api, vsn: ~c"2.25.1"})
     Application.put_all_env(phoenix_gen_api: settings)
     table = fn -> :ets.new(PhoenixGenApi.ConfigDb, [:named_table, :public]) end
     {:ok, _} = Agent.start(table, name: PhoenixGenApi.ConfigDb)
