@@ -278,7 +278,7 @@ static bool next_error(struct json_iter *it, enum api_code *code, struct slice *
         struct slice raw = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
         *code = json_kind(raw) == JSON_STRING && json_string_plain(raw, &reason) ? api_code_of_reason(reason) : API_OK;
         if (*code != API_OK) {
-            *details = json_member(error, SLICE_LIT("details"));
+            *details = json_member(error, SLICE_LIT("payload"));
             return true;
         }
     }

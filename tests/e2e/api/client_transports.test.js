@@ -113,7 +113,7 @@ for (const way of ["channel", "fetch"]) {
     it("names wrong arguments and a changeset's fields in one form (F-266)", async (t) => {
       const { api } = await openPage(t, way);
       const fields = async (name, args) => (await api.attempt(name, args)).error.fieldErrors;
-      const detailed = (details) => fields("till/sync", job(`return {:error, {:invalid_argument, "no", ${details}}}`));
+      const detailed = (details) => fields("till/order", job(`return {:error, {:invalid_argument, "no", ${details}}}`));
       assert.deepEqual(await fields("club/order", { attrs: { title: "tea" } }), { title: ["tea is taken 1 time"] });
       const wrong = await fields("club/order", { attrs: { due: "2026-02-30", lines: [{ day: "" }] } });
       assert.deepEqual(Object.keys(wrong).sort(), ["due", "lines.0.day", "title"]);

@@ -79,6 +79,12 @@ for (const [code, status, expected] of [
     409,
     { code: "aborted", message: "conflict", details: { id: 7, on: "2026-01-02" } },
   ],
+  ['{:error, {:forbidden, "Invalid API key secret"}}', 403, { code: "permission_denied", message: "forbidden" }],
+  ['{:error, :not_found, "secret"}', 404, { code: "not_found", message: "not_found" }],
+  ['{:error, %{code: "not_found", message: "secret", details: [1]}}', 404, { code: "not_found", message: "not_found" }],
+  ['{:error, {:conflict, %{id: 7, password_hash: "secret"}}}', 409, { code: "aborted", message: "conflict" }],
+  ["{:error, {:too_many_requests, %{secret: 1}}}", 429, { code: "resource_exhausted", message: "too_many_requests" }],
+  [`{:error, {:bad_request, "secret", ${CHANGESET}}}`, 400, { ...INVALID, message: "bad_request" }],
   ["raise TypedService.Gone", 410, { code: "failed_precondition", message: "failed_precondition" }],
   ["{:error, %TypedService.Gone{plug_status: 404}}", 404, { code: "not_found", message: "not_found" }],
   ["raise TypedService.Gone, plug_status: 503", 500, INTERNAL],
@@ -86,6 +92,14 @@ for (const [code, status, expected] of [
   ['{:error, %{token: "secret"}}', 500, INTERNAL],
 ])
   it(`answers ${code.slice(0, 50)} with ${status}`, () => assertEverywhere("run", { code }, status, expected));
+
+it("tells the developer what it has withheld, and what to write (E-3202)", async () => {
+  const fresh = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "fresh" });
+  await post(fresh, "/api/typed/run", { code: '{:error, {:forbidden, "sk_live", %{key: "sk_live"}}}' });
+  const line = await fresh.waitLine(/the message and the details of an error are left out/);
+  assert.ok(line.includes("add {:error, {:forbidden, String.t(), %{key: type}}} to the function's @spec"), line);
+  assert.doesNotMatch(fresh.log(1000), /sk_live/);
+});
 
 // Makes one of Ash's errors. It is the real one if the folder of compiled packages that LIBRARIES names has Ash.
 const ash = (kind, fields) => `(fn module, fields ->
@@ -138,7 +152,14 @@ it("hides Ash's other errors", async () => {
 });
 
 it("answers as the manual shows", async () => {
-  const answer = await byHttp("run", { code: manual.block("http.md", "elixir") }, { "x-request-id": "r2" });
+  await svc.run(`Code.put_compiler_option(:debug_info, true)
+    {:module, _, beam, _} = defmodule Names do
+      ${manual.block("http.md", "elixir", ":already_exists")}
+    end
+    File.write!("Elixir.Names.beam", beam)
+    function = TestPusher.fun("names", "register", :register, [{"name", :string}], mfa: {Names, :register, []})
+    {:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("names", "1", [function]))`);
+  const answer = await post(gateway, "/api/names/register", { name: "ada" }, { "x-request-id": "r2" });
   assert.deepEqual(answer.json, JSON.parse(manual.block("http.md", "json", "details")));
 });
 

@@ -5,14 +5,17 @@ const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
 const { BINARY, Child, LINUX_ONLY, Run, config, ctl, eventually } = require("../harness");
 
-const SERVICE = `defmodule Odd do
+const SERVICE = `Code.put_compiler_option(:debug_info, true)
+{:module, _, beam, _} = defmodule Odd do
   def get_config, do: {:ok, [TestService.Supporter.fun("give", nil, [{"v", :string}], options())]}
   defp options, do: [service: "odd", mfa: {Odd, :give, []}, timeout: 60_000]
+  @spec give(String.t()) :: {:ok, term} | {:error, {:not_found, String.t(), %{id: integer}}}
   def give("large"), do: {:ok, %{id: 18_446_744_073_709_551_615}}
   def give("gone"), do: {:error, {:not_found, "gone", %{id: 18_446_744_073_709_551_615}}}
   def give("zero"), do: {:ok, "a\\0b"}
   def give("key"), do: {:ok, %{"a\\0b" => "\\u009b"}}
-end`;
+end
+File.write!("Elixir.Odd.beam", beam)`;
 const LISTED = "services:\n  - {service: odd, nodes: [svc@127.0.0.1], module: Odd, function: get_config}";
 const COUNTED = "rate_limiter: {global_limits: [{key: device_id, max_requests: 1000, window_ms: 600000}]}";
 

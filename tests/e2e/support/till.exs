@@ -53,6 +53,7 @@ defmodule Till do
           | {:invalid, Ecto.Changeset.t()}
           | {:rows, [Ecto.Changeset.t()]}
           | {:moved, URI.t()}
+          | {:invalid_argument, String.t(), %{atom => integer | [String.t() | %{optional(atom) => [String.t()]}]}}
           | {:sizes, [1..9]}
           | {:limits, [max: integer]}
           | {:counts, %{optional(atom) => atom | number}}

@@ -26,8 +26,17 @@ defmodule Rooms do
   defp report(arguments), do: send(List.last(Process.get(:"$callers")), {:subscribed, self(), arguments})
 
   @spec messages(%Scope{}, Date.t(), :asc | :desc) :: [%{text: String.t()}] | {:error, :banned}
-  @expose allow: {:role, ["member"]}, fields: [:text], version: "2.0.0", live: {Rooms, :subscribe, [:day, :order]}
+  @expose allow: {:role, ["member"]},
+          fields: [:text],
+          version: "2.0.0",
+          after_execute: nil,
+          live: {Rooms, :subscribe, [:day, :order]}
   def messages(scope, day, order \\ :asc), do: answer(scope.user, [%{text: "#{day} #{order}"}])
+
+  @spec history(%Scope{}, Date.t(), :asc | :desc) :: {:ok, [String.t()]} | {:error, {:permission_denied, String.t()}}
+  @expose allow: :any_authenticated, live: {Rooms, :subscribe, [:day, :order]}
+  def history(_scope, day, order),
+    do: if(:persistent_term.get({Rooms, day}, :open) == :open, do: {:ok, [order]}, else: answer("thrown", []))
 
   @spec unread(Beamgate.Service.caller(), String.t()) :: non_neg_integer()
   @expose allow: :any_authenticated, live: {Rooms, :subscribe}

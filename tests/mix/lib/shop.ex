@@ -7,6 +7,7 @@ defmodule Shop do
 
   def echo(value), do: {:ok, value}
   def whoami(info), do: {:ok, Map.update!(info, :assigns, &inspect/1)}
+  @spec taken() :: {:error, {:already_exists, String.t(), %{id: integer}}}
   def taken, do: {:error, {:already_exists, "This name is taken", %{id: 7}}}
   def keywords, do: {:ok, [name: "pen"]}
   def crash, do: raise("the shelf is empty")

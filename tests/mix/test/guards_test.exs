@@ -6,6 +6,7 @@ defmodule GuardsTest do
   defmodule Guarded.Scope do
     defstruct [:user]
     def for_caller(caller), do: %__MODULE__{user: caller.user_id}
+    def roles(%{user: "thrower"}), do: throw(:x)
     def roles(scope), do: if(scope.user == "root", do: [:editor, :admin], else: [:editor])
   end
 
@@ -70,6 +71,10 @@ defmodule GuardsTest do
     assert call(context, "refund", [], %{user_id: "root", session: "token"}) == :refunded
     assert {:error, %{code: :permission_denied}} = call(context, "refund", [], %{session: "token"})
     assert call(context, "refund") == :refunded
+  end
+
+  test "F-8653: a throw in roles/1 is a refusal, and no result", context do
+    assert {:error, %{code: :permission_denied}} = call(context, "refund", [], %{user_id: "thrower", session: "token"})
   end
 
   test "F-8651: a bare :error is a failure beside a success, and a value among other states", context do

@@ -9,9 +9,9 @@ defmodule LiveTest do
 
   defp config(name), do: Enum.find(elem(Rooms.get_config(), 1), &(&1.request_type == name))
 
-  defp start(name, args, user \\ "ada") do
+  defp start(name, args, user \\ "ada", info \\ %{}) do
     {module, wrapper, []} = config("#{name}:changes").mfa
-    apply(module, wrapper, args ++ [%{stream_pid: self(), stream_credit: 1_000_000, user_id: user}])
+    apply(module, wrapper, args ++ [Map.merge(%{stream_pid: self(), stream_credit: 1_000_000, user_id: user}, info)])
   end
 
   test "F-5800: a twin has its function's arguments and protections, and nothing that shapes a result" do
@@ -19,7 +19,8 @@ defmodule LiveTest do
     same = ~w(arg_types arg_orders check_permission beamgate_expose version nodes before_execute disabled)a
     assert Map.take(twin, same) == Map.take(function, same)
     assert %{response_type: :stream, beamgate_twin: true, timeout: :infinity, retry: nil, after_execute: nil} = twin
-    assert twin.mfa == {Rooms, :"exposed_messages@2.0.0+scope(team)+changes", []}
+    assert "exposed_messages@2.0.0+scope(team)+changes+guards(" <> _ = "#{elem(twin.mfa, 1)}"
+    assert config("history").after_execute != nil and config("history:changes").after_execute == nil
   end
 
   test "F-5800: a twin has its function's permission callback" do
@@ -59,6 +60,51 @@ defmodule LiveTest do
     assert start("messages", @messages, "bare") == {:error, :not_found}
     assert start("messages", @messages, "thrown") == {:error, {:permission_denied, "no member"}}
     refute_received {:subscribed, _, _}
+  end
+
+  test "F-5803: a twin does not tell an error that its function's after hook may hide" do
+    assert {:ok, _} = start("history", ["red", "2026-04-01", "asc"], "ada", %{scope_check_interval_ms: 20})
+    assert_received {:subscribed, _, _}
+    :persistent_term.put({Rooms, ~D[2026-04-01]}, :closed)
+    assert_receive {:error, reason}, @wait_ms
+    assert reason == {:exit, {:shutdown, :scope_changed}}
+  end
+
+  test "F-5803: a twin that such a function refuses at the start sends one notice, and ends" do
+    :persistent_term.put({Rooms, ~D[2026-04-02]}, :closed)
+    assert {:ok, _} = start("history", ["red", "2026-04-02", "asc"])
+    assert_receive :complete, @wait_ms
+    refute_received {:subscribed, _, _}
+    refute_received {:error, _}
+  end
+
+  defp compile_room(allow, who, result) do
+    names = if who == "integer", do: "[:who, :room]", else: "[:room]"
+
+    Code.compile_string("""
+    defmodule LiveTest.M#{System.unique_integer([:positive])} do
+      use Beamgate.Service, name: "m"
+      @spec f(#{who}, String.t()) :: #{result}
+      @expose allow: #{allow}, live: {Map, :get, #{names}}
+      def f(who, room), do: Process.get({who, room})
+    end
+    """)
+  end
+
+  test "F-5803: a function that can only answer a stranger with an empty result does not compile" do
+    caller = "Beamgate.Service.caller()"
+    page = "%{entries: [map], next: String.t() | nil}"
+
+    for result <- ["[map]", "{:ok, non_neg_integer}", "boolean", "%{String.t() => [map]}", page] do
+      assert catch_error(compile_room(":any_authenticated", caller, result)).description =~ "any user could follow"
+    end
+
+    for result <- ["[map] | {:error, :not_found}", "[map] | nil", "{:ok, [map]} | :error", "%{title: String.t()}"],
+        do: assert(compile_room(":any_authenticated", caller, result))
+
+    assert compile_room(":any_authenticated", "integer", "[map]")
+    assert compile_room("{:arg, :room}", caller, "[map]")
+    assert compile_room("{:callback, {Map, :has_key?, [:args]}}", caller, "[map]")
   end
 
   defp compile(options, result, more) do

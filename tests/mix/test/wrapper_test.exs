@@ -19,8 +19,32 @@ defmodule WrapperTest do
   end
 
   test "F-215: a FunConfig cannot call a wrapper that lacks one of its protections" do
-    names = for module <- [Blog, Diary], %{mfa: {_, name, _}} <- elem(module.get_config(), 1), do: name
-    assert ~w(exposed_whole exposed_posts+fields exposed_encoded+encoder exposed_ping+scope)a -- names == []
+    names = for module <- [Blog, Diary], %{mfa: {_, name, _}} <- elem(module.get_config(), 1), do: "#{name}"
+    expected = ~w(exposed_whole+guards exposed_posts+fields+guards exposed_encoded+encoder+guards exposed_ping+scope)
+    assert expected -- Enum.map(names, &String.replace(&1, ~r/\(\d+\)$/, "")) == []
+  end
+
+  defp wrapper_with(options) do
+    module = Module.concat(__MODULE__, "M#{System.unique_integer([:positive])}")
+
+    Code.compile_string("""
+    defmodule #{inspect(module)} do
+      use Beamgate.Service, name: "m"
+      @spec f(String.t()) :: String.t()
+      @expose allow: #{options}
+      def f(user), do: user
+    end
+    """)
+
+    hd(module.__exposed__(:description).functions).wrapper
+  end
+
+  test "F-215: a wrapper's name changes with each guard that the gateway applies, and with no other option" do
+    permissions = ~w(:any_authenticated :anyone :nobody {:role,[:a]} {:arg,:user} {:callback,{Map,:new,[]}})
+    hooks = for hook <- ~w(before_execute after_execute result_encoder), do: ":any_authenticated, #{hook}: {M, :f}"
+    names = Enum.map(permissions ++ hooks, &wrapper_with/1)
+    assert names == Enum.uniq(names)
+    assert wrapper_with(":anyone, timeout: 9") in names
   end
 
   @tag timeout: 300_000

@@ -8,6 +8,11 @@ end
 defmodule TypedService do
   @moduledoc false
 
+  @type explained ::
+          {:already_exists, String.t(), %{since: Date.t()}}
+          | {:conflict, [id: integer, on: Date.t()]}
+          | {:too_many_requests, map}
+  @spec run(String.t()) :: {:error, explained | {atom, String.t()}} | term
   def run(code), do: code |> Code.eval_string() |> elem(0)
 
   def feed(code, %{stream_pid: pid}) do

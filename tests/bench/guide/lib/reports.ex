@@ -4,7 +4,7 @@ defmodule Guide.Reports do
 
   alias Guide.{Blog, Scope}
 
-  @spec report(%Scope{}, pos_integer()) :: [map()]
+  @spec report(%Scope{}, pos_integer()) :: [map()] | nil
   @expose allow: :any_authenticated, timeout: 25_000, live: {__MODULE__, :subscribe, [:rows]}
   def report(scope, rows) do
     scope |> Blog.shown_posts() |> Stream.cycle() |> Enum.take(rows) |> Jason.encode!() |> Jason.decode!()

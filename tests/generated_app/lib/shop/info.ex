@@ -5,7 +5,7 @@ defmodule Shop.Info do
   @expose allow: :anyone
   def who(caller), do: Map.take(caller, [:user_id, :roles])
 
-  @spec plan(%{due: Date.t()}) :: term()
+  @spec plan(%{due: Date.t()}) :: {:error, {:invalid_argument, String.t(), %{due: [String.t()]}}}
   @expose allow: :anyone
   def plan(attrs), do: {:error, {:invalid_argument, "no", %{due: ["#{attrs.due} is a holiday"]}}}
 

@@ -8,6 +8,7 @@
 #define TYPED(message, code) "{\"error\":\"" message "\",\"code\":\"" code "\","
 #define UNTYPED TYPED("Internal Server Error", "internal") "\"async\""
 #define FIELDS TYPED("Validation failed", "invalid_argument")
+#define MESSAGE "\"message\":[{\"kind\":\"binary\"}]"
 #define RAISED "{%{__struct__: App.Gone, __exception__: true}, []}"
 
 static struct fake_world world;
@@ -15,6 +16,30 @@ static struct fake_world world;
 static void typed(struct gateway_options *o)
 {
     o->set.typed_errors = TOGGLE_ON;
+}
+
+static void typed_with_specs(struct gateway_options *o)
+{
+    world.tells_specs = true;
+    o->set.typed_errors = TOGGLE_ON;
+}
+
+/* Answers the question for the module's specs, if the error has led to one. They spell out some payloads of f/0. */
+static void tell_specs(void)
+{
+    static const char specs[] =
+        "{\"$errors\":{\"f/0\":[\"internal\",\"conflict\",\"not_found\",\"aborted\",\"forbidden\"]},"
+        "\"$payloads\":{\"f/0\":{\"internal\":{" MESSAGE "},\"conflict\":{" MESSAGE "},"
+        "\"not_found\":{" MESSAGE ",\"details\":[{\"kind\":\"map\",\"fields\":{\"id\":[{\"kind\":\"integer\"}]}}]},"
+        "\"aborted\":{" MESSAGE ",\"details\":[{\"kind\":\"list\",\"items\":[{\"kind\":\"float\"}]}]}}}}";
+    struct fake_call *c = &world.call[1];
+    struct buf term = {0};
+    if (world.calls < 2)
+        return;
+    term_put_binary(&term, slice_str(specs));
+    c->open = false;
+    c->done(c->owner, c->tag, CALL_RETURN, buf_slice(&term));
+    buf_fini(&term);
 }
 
 static void typed_with_retries(struct gateway_options *o)
@@ -57,6 +82,13 @@ static void test_reasons(void **state)
         {"{:error, %{code: :aborted, message: \"m\", details: [1.5]}}", TYPED("m", "aborted") "\"details\":[1.5]",
          METRIC_REQUESTS_INVALID},
         {"{:error, {:not_found, \"m\", %{at: {1, 2}}}}", TYPED("m", "not_found") "\"async\"", METRIC_REQUESTS_INVALID},
+        {"{:error, {:forbidden, \"secret\"}}", TYPED("forbidden", "permission_denied"), METRIC_REQUESTS_DENIED},
+        {"{:error, {\"unavailable\", \"secret\"}}", TYPED("unavailable", "unavailable"), METRIC_REQUESTS_UNAVAILABLE},
+        {"{:error, {:conflict, \"m\", %{secret: 1}}}", TYPED("m", "aborted") "\"async\"", METRIC_REQUESTS_INVALID},
+        {"{:error, {:not_found, %{id: 1, secret: 1}}}", TYPED("not_found", "not_found") "\"async\"",
+         METRIC_REQUESTS_INVALID},
+        {"{:error, %{code: :forbidden, message: \"secret\", beamgate_not_run: true}}",
+         TYPED("forbidden", "permission_denied"), METRIC_REQUESTS_DENIED},
         {"{:error, %{code: [\"m\"], a: [%{}, %{b: [\"n\"]}]}}", FIELDS "\"details\":{\"code\"",
          METRIC_REQUESTS_INVALID},
         {"{:error, :ok}", UNTYPED, METRIC_REQUESTS_INTERNAL},
@@ -70,8 +102,9 @@ static void test_reasons(void **state)
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-        begin(typed, "");
+        begin(typed_with_specs, "");
         fake_answer(&world, 0, CALL_RETURN, cases[i].value);
+        tell_specs();
         end(cases[i].expected, cases[i].counted);
     }
 }
@@ -88,9 +121,10 @@ static void test_limits(void **state)
     term_put_tagged(&term, "not_found", 3);
     term_put_binary(&term, buf_slice(&text));
     term_put_binary(&term, buf_slice(&text));
-    begin(typed, "");
+    begin(typed_with_specs, "");
     world.call[0].open = false;
     world.call[0].done(world.call[0].owner, world.call[0].tag, CALL_RETURN, buf_slice(&term));
+    tell_specs();
     assert_int_equal(strstr(world.frame[0], "\",\"code") - strchr(world.frame[0], 'x'), ERROR_MESSAGE_MAX - 1);
     end("é\",\"code\":\"not_found\",\"async\"", METRIC_REQUESTS_INVALID);
     buf_fini(&term);

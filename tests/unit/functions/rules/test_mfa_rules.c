@@ -23,10 +23,30 @@ static void dangerous_modules_are_never_allowed(void **state)
 static void modules_that_could_take_over_a_node_must_be_listed(void **state)
 {
     (void)state;
-    static const char *const modules[] = {
-        "Elixir.Code", "Elixir.File", "Elixir.System", "Elixir.Node", "Elixir.IO", "Elixir.Application", "Elixir.EEx",
-        "Elixir.GenServer", "Elixir.Supervisor", "Elixir.Process", "Elixir.Port", "Elixir.Kernel", "ets", "application",
-        "persistent_term", "logger", "gen_server", "supervisor", "process", "erpc", "erl_eval", "prim_file", "init", "gen_tcp"};
+    static const char *const modules[] = {"Elixir.Code",
+                                          "Elixir.File",
+                                          "Elixir.System",
+                                          "Elixir.Node",
+                                          "Elixir.IO",
+                                          "Elixir.Application",
+                                          "Elixir.EEx",
+                                          "Elixir.GenServer",
+                                          "Elixir.Supervisor",
+                                          "Elixir.Process",
+                                          "Elixir.Port",
+                                          "Elixir.Kernel",
+                                          "ets",
+                                          "application",
+                                          "persistent_term",
+                                          "logger",
+                                          "gen_server",
+                                          "supervisor",
+                                          "process",
+                                          "erpc",
+                                          "erl_eval",
+                                          "prim_file",
+                                          "init",
+                                          "gen_tcp"};
     for (size_t i = 0; i < ARRAY_SIZE(modules); i++) {
         const struct mfa_rule rule = {slice_str(modules[i]), SLICE_LIT("f")};
         const struct mfa_rules rules = {true, &rule, 1}, open = {.restricted = false};
@@ -64,6 +84,7 @@ static void a_listed_wrapper_stays_allowed_with_its_protections(void **state)
     assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+fields+scope")));
     assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org,project)")));
     assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org)+changes")));
+    assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope+changes+guards(4711)")));
     assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org")));
     assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows(org)")));
     assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+all")));
