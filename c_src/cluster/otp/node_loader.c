@@ -30,8 +30,7 @@ void node_code_warn(const struct dist_link *l, const char *message, struct slice
 
 /* ---- scripts ---- */
 
-/* Appends the arguments of erl_eval:expr/5, which returns the value without the variables. */
-static void put_evaluation(struct buf *out, const struct node_script *script, struct slice args)
+void node_script_put_evaluation(struct buf *out, const struct node_script *script, struct slice args)
 {
     struct term_reader r = term_reader(args);
     struct slice arg;
@@ -68,7 +67,7 @@ handle_t node_script_call(struct remote_calls *rc, struct slice node, const stru
 {
     struct buf out;
     buf_init(&out, 0);
-    put_evaluation(&out, script, args);
+    node_script_put_evaluation(&out, script, args);
     return call(rc, node, "erl_eval", "expr", &out, timeout_us, done, owner, tag);
 }
 
@@ -80,7 +79,7 @@ handle_t node_script_spawn(struct remote_calls *rc, struct slice node, const str
     term_put_list(&out, 3);
     term_put_atom(&out, "erl_eval");
     term_put_atom(&out, "expr");
-    put_evaluation(&out, script, args);
+    node_script_put_evaluation(&out, script, args);
     term_put_nil(&out);
     return call(rc, node, "erlang", "spawn", &out, timeout_us, done, owner, tag);
 }

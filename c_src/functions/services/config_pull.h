@@ -13,10 +13,18 @@ enum {
     PULL_YOUNG_MS = 500,          /* S-050: after a node that is up has answered badly; then doubling */
     PULL_DOUBT_MS = 5000,         /* S-058: between two looks at what has gone */
     PULL_BACKOFF_MAX_MS = 300000, /* S-050 */
+    PULL_SERVICES_MAX = 1024,
     PULL_ERROR_MAX = 320,
     PULL_INSPECT_MAX = 120,
     PULL_VERSION_MAX = 4096,
     PULL_NAME_MAX = 256 /* of a node, with its zero byte */
+};
+
+struct config_puller {
+    struct config_puller_options o;
+    struct pulled_service **services; /* in the order they were added */
+    uint32_t count;
+    struct timer review; /* of the names that the indexes have */
 };
 
 enum pull_state { PULL_IDLE, PULL_VERSION, PULL_CONFIGS, PULL_MODULES, PULL_READING, PULL_STORING };
@@ -67,6 +75,7 @@ struct node_pull {
     /* kept over pulls */
     struct export_waiter supporter_waiter; /* for the exports of a supporter that was undefined */
     struct buf version;                    /* term; empty: none stored */
+    struct buf names;                      /* for an index: the node's last answer, a list of binaries */
     uint64_t left_release;                 /* the release that this start has answered before its present one, or 0 */
     uint64_t list_hash;                    /* of the list stored last; 0: whatever comes next is read */
     uint64_t asked_us;
@@ -79,8 +88,17 @@ struct node_pull {
     bool has_answered;   /* well, in its last pull */
 };
 
+/* What only an index has. */
+struct pull_index {
+    struct slice *nodes; /* as the entry lists them, for its services */
+    uint32_t nodes_count;
+    bool is_read; /* whether the services of its first answer have been added */
+    char contested[FUN_CONFIG_NAME_MAX + 1];
+};
+
 struct pulled_service {
-    const struct config_puller_options *o;
+    struct config_puller *puller;
+    const struct config_puller_options *o; /* the puller's */
     struct service_config config; /* slices in memory */
     struct offer_service *offers;
     struct function_nodes supporters;
@@ -95,6 +113,8 @@ struct pulled_service {
     struct list pulls;
     uint64_t added_us;
     bool is_changing_nodes; /* set from pulled_service_set_nodes() until pulled_service_start() */
+    bool is_retired;        /* It has left the file, and goes unless an index takes it over. */
+    struct pull_index index;
 
     /* this round, which lasts while any node is being asked */
     uint32_t active;
@@ -130,11 +150,15 @@ static inline bool pull_is_away(enum call_outcome outcome)
     return outcome == CALL_NODEDOWN || outcome == CALL_CONNECTING;
 }
 
+/* ---- config_puller.c ---- */
+
+/* Returns the service of this name, or NULL. */
+struct pulled_service *config_puller_find(const struct config_puller *p, struct slice service);
+
 /* ---- config_pull.c ---- */
 
 /* config has been checked and is copied. NULL when memory is out, or an argument list is none. */
-struct pulled_service *pulled_service_new(const struct config_puller_options *o,
-                                          const struct service_config *config) MUST_CHECK;
+struct pulled_service *pulled_service_new(struct config_puller *puller, const struct service_config *config) MUST_CHECK;
 /* Cancels its calls. The offers stay. */
 void pulled_service_free(struct pulled_service *s);
 /* Gives the service the nodes of the config. Returns false without memory. */
@@ -191,6 +215,23 @@ void pull_store_go_on(struct node_pull *p);
 
 /* Lends each node whose last pull has failed the list to which another node of its release has changed (S-202). */
 void pull_lend_answers(struct pulled_service *s);
+
+/* ---- pull_index.c ---- */
+
+/* Ends the pull of an index with the node's answer, which is a list. */
+void pull_index_take(struct node_pull *p, struct slice names);
+/* Adds the services that the indexes name, and removes the retired ones. */
+void pull_index_review(struct config_puller *puller);
+/* Has that done in the loop's next turn. */
+void pull_index_plan_review(struct config_puller *puller);
+/* Gives the services that were found under this index's name its present nodes and applications. */
+void pull_index_renew_found(const struct pulled_service *index);
+/* Marks the index's services as retired. */
+void pull_index_retire_found(const struct pulled_service *index);
+/* Are config_puller_save(), config_puller_restore() and a status' changed_us for an index. */
+void pull_index_save(const struct pulled_service *index, struct buf *out);
+void pull_index_restore(struct pulled_service *index, struct slice saved);
+uint64_t pull_index_changed_us(const struct pulled_service *index);
 
 /* ---- pull_copy.c ---- */
 

@@ -119,6 +119,8 @@ const char *pull_hint(const struct pulled_service *s)
 {
     switch (s->error_kind) {
     case CALL_RETURN:
+        if (s->config.otp_apps.len)
+            return "is its application still starting? Else correct what the reason names, or otp_app and nodes";
         return "the function must return {:ok, list of FunConfig}, and not too many";
     case CALL_EXIT:
     case CALL_ABSENT:

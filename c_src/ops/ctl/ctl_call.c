@@ -78,7 +78,8 @@ static bool put_pull_error(const struct facts *f, struct slice service, struct b
 {
     struct config_puller_status s;
     for (size_t pos = 0; config_puller_next(f->puller, &pos, &s);) {
-        if (slice_eq(s.config->service, service) && s.last_error[0]) {
+        bool may_bring_it = service_config_is_index(s.config) && config_puller_awaits(f->puller, service);
+        if ((slice_eq(s.config->service, service) || may_bring_it) && s.last_error[0]) {
             buf_puts(out, "the service cannot be pulled: ");
             ctl_put_pull_error(f, &s, out);
             return true;

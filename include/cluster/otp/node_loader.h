@@ -20,6 +20,9 @@
 handle_t node_load(struct remote_calls *rc, struct slice node, const struct node_module *m, uint64_t timeout_us,
                    call_done_fn *done, void *owner, uint64_t tag);
 
+/* Appends the list of arguments with which erl_eval:expr/5 runs a script. args is as for node_script_call(). */
+void node_script_put_evaluation(struct buf *out, const struct node_script *script, struct slice args);
+
 /* Runs a script on the node. args holds its arguments as terms, one after another. done gets what it returns. */
 handle_t node_script_call(struct remote_calls *rc, struct slice node, const struct node_script *script,
                           struct slice args, uint64_t timeout_us, call_done_fn *done, void *owner, uint64_t tag);

@@ -110,7 +110,7 @@ const clusterSettings = (place) => ({
     service("soak", nodesNamed("s1", "s2", "s3")),
     service("deployed", nodesNamed("steady", "deployed")),
     // The steady node may be drawn as a code node, which an exposed service's default nodes leave out.
-    { service: "sessions", nodes: nodesNamed("s1", "s2"), module: "SessionService", function: "get_config" },
+    { otp_app: "sessions", nodes: nodesNamed("s1", "s2") },
     podService(),
     { service: "helpdesk", nodes: nodesNamed("desk"), module: "Helpdesk", function: "get_config" },
   ],

@@ -14,11 +14,14 @@ const WARM_UP = 'for n <- Enum.take_random([1], 1), do: {"#{n}" =~ "1", %{pid: s
 const DISTRIBUTION = `:code.ensure_modules_loaded([Node | ~w(auth erl_epmd inet_tcp inet_tcp_dist gen_tcp dist_util
   erpc pg)a])`;
 
+// The gateways find this service by otp_app.
+const SESSIONS = ":application.load({:application, :sessions, modules: [Code.ensure_loaded!(SessionService)]})";
+
 function mainOf(name) {
   if (name.startsWith("app")) return `Code.require_file("${ROOT}/tests/hosted/standin_sessions.exs"); TestNode.main()`;
   // Its command line returns, as a release's does. Otherwise it would get no calls beside an older node (E-2216).
   if (name === "deployed") return "spawn(fn -> SoakService.start(); TestNode.main() end); System.no_halt(true)";
-  return "SoakService.start(); TestNode.main()";
+  return `${SESSIONS}; SoakService.start(); TestNode.main()`;
 }
 
 class Boots {
