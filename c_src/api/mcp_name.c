@@ -7,7 +7,7 @@
 #include "base/hex.h"
 #include "base/text.h"
 
-enum { HASH_DIGITS = 12, STEM_MAX = MCP_PORTABLE_MAX - 1 - HASH_DIGITS };
+enum { HASH_DIGITS = 12, STEM_MAX = MCP_NAME_MAX - 1 - HASH_DIGITS };
 
 static bool is_alphanumeric(char c)
 {
@@ -24,20 +24,7 @@ static bool has_only(struct slice text, const char *others)
 
 bool mcp_name_is_valid(struct slice text)
 {
-    return text.len <= MCP_NAME_MAX && has_only(text, "_.-");
-}
-
-bool mcp_name_dotted(struct slice service, struct slice function, struct mcp_name *name)
-{
-    char *at = name->text;
-    name->len = 0;
-    if (service.len + 1 + function.len > MCP_NAME_MAX)
-        return false;
-    slice_keep(&at, service);
-    *at++ = '.';
-    slice_keep(&at, function);
-    name->len = (size_t)(at - name->text);
-    return mcp_name_is_valid(mcp_name_text(name));
+    return text.len <= MCP_NAME_MAX && has_only(text, "_-");
 }
 
 /* Appends as much of the text as fits below max, with `other` for each byte that is no letter or digit. */
@@ -58,8 +45,8 @@ static uint64_t hash_on(uint64_t hash, struct slice text)
 void mcp_name_portable(struct slice service, struct slice function, struct mcp_name *name)
 {
     bool plain =
-        service.len + 1 + function.len <= MCP_PORTABLE_MAX && has_only(service, "_") && has_only(function, "_");
-    size_t max = plain ? MCP_PORTABLE_MAX : STEM_MAX;
+        service.len + 1 + function.len <= MCP_NAME_MAX && has_only(service, "_") && has_only(function, "_");
+    size_t max = plain ? MCP_NAME_MAX : STEM_MAX;
     name->len = 0;
     append(name, service, '-', max);
     append(name, SLICE_LIT("_"), '_', max);
@@ -79,13 +66,13 @@ bool mcp_name_split(struct slice text, struct mcp_name *service, struct slice *f
     struct slice first = slice_split(function, '_');
     service->len = 0;
     append(service, first, '_', MCP_NAME_MAX);
-    return text.len <= MCP_PORTABLE_MAX && function->ptr && has_only(first, "-") && has_only(*function, "_");
+    return text.len <= MCP_NAME_MAX && function->ptr && has_only(first, "-") && has_only(*function, "_");
 }
 
 bool mcp_name_of_service(struct slice text, struct slice service)
 {
     size_t n = service.len < STEM_MAX ? service.len : STEM_MAX;
-    if (text.len <= n || (n < STEM_MAX && text.ptr[n] != '.' && text.ptr[n] != '_'))
+    if (text.len <= n || (n < STEM_MAX && text.ptr[n] != '_'))
         return false;
     for (size_t i = 0; i < n; i++)
         if (text.ptr[i] != service.ptr[i] && (text.ptr[i] != '-' || is_alphanumeric(service.ptr[i])))

@@ -4,7 +4,7 @@
 
 #include "base/base.h"
 
-enum { MCP_NAME_MAX = 128, MCP_PORTABLE_MAX = 64 };
+enum { MCP_NAME_MAX = 64 };
 
 struct mcp_name {
     size_t len;
@@ -16,17 +16,15 @@ static inline struct slice mcp_name_text(const struct mcp_name *name)
     return slice_make(name->text, name->len);
 }
 
-/* Tells whether the specification allows the text as the name of a tool. */
+/* Tells whether the text has the length and the characters of a tool's name. */
 bool mcp_name_is_valid(struct slice text);
-/* Makes SERVICE.FUNCTION. Returns false if that is not valid. */
-bool mcp_name_dotted(struct slice service, struct slice function, struct mcp_name *name);
 /* Makes a name of at most 64 of A-Z a-z 0-9 _ -. It is SERVICE_FUNCTION, with hyphens for the service's underscores, so
  * that the first underscore divides the two. Names that are too long for that, or have any other character than
  * letters, digits and underscores, are cut and get a hyphen and a hash. */
 void mcp_name_portable(struct slice service, struct slice function, struct mcp_name *name);
 /* Undoes mcp_name_portable() for a name without a hash; *function points into text. Returns false for other texts. */
 bool mcp_name_split(struct slice text, struct mcp_name *service, struct slice *function);
-/* Tells whether a name, dotted or portable, may be that of a function of the service. */
+/* Tells whether a name may be that of a function of the service. */
 bool mcp_name_of_service(struct slice text, struct slice service);
 
 #endif

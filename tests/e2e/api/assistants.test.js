@@ -57,7 +57,7 @@ before(async () => {
   const down = '  - {service: down, nodes: ["down@127.0.0.1"], module: Down, function: get_config}\n';
   gateway = await run.gateway(settings(down + section), { wait: false });
   early.list = await eventually(() => list(gateway).catch(() => null), "the gateway listens");
-  for (const name of ["demo_get_user", "demo.get_user", "other_f"]) early[name] = await call(gateway, name);
+  for (const name of ["demo_get_user", "other_f"]) early[name] = await call(gateway, name);
   svc = await run.beam("svc");
   const oauth = manual.fill(manual.block("mcp.md", "yaml", "resource"), { "demo/get_*": "shop/*" });
   const scoped = manual.fill(settings(`${oauth}  audience: [client-id]`), {
@@ -76,7 +76,7 @@ after(async () => {
 });
 
 it("gives 503 for the list and for tools until their service is loaded", () => {
-  for (const answer of [early.list, early.demo_get_user, early["demo.get_user"]])
+  for (const answer of [early.list, early.demo_get_user])
     assert.deepEqual([answer.status, answer.headers["retry-after"], answer.json.error.code], [503, "1", -32603]);
   assert.equal(early.other_f.json.error.code, -32602);
 });
@@ -117,7 +117,7 @@ for (const revision of [MODERN, "2025-11-25"])
     assert.deepEqual([a.anyOf[0].items, a.anyOf[1], b.properties.k.anyOf[0]], [scalar, { type: "null" }, scalar]);
     assert.doesNotMatch(JSON.stringify(tools), /"type":\[/);
     assert.doesNotMatch(named("demo_get_user").description, /^Calls the function/);
-    assert.equal((await client.callTool({ name: "shop.get_user" })).isError, false);
+    assert.equal((await client.callTool({ name: "shop_get_user" })).isError, false);
     for (const name of ["demo_echo", "shop_valid_", "shop_valid_-000000000000", "shop", ""])
       await assert.rejects(client.callTool({ name }), { code: -32602 });
     await gateway.waitLine(/MCP tools have no description.*strip_beams/);

@@ -17,7 +17,7 @@ const byHttp = (name, args, at = gateway) => post(at, `/api/till/${name}`, args,
 const returning = (code) => ({ id: "1", how: `return ${code}` });
 
 async function byMcp(name, args) {
-  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `till.${name}`, arguments: args } };
+  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `till_${name}`, arguments: args } };
   return JSON.parse((await post(gateway, "/mcp", body, HEADERS)).json.result.content[0].text);
 }
 

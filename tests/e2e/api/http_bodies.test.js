@@ -82,7 +82,7 @@ describe("with the options", () => {
     }
     assert.equal((await call("web/text", { bytes: 100 }, ACCEPT)).size, 102);
     assert.equal((await call("web/text", { bytes: 2000 }, { "accept-encoding": "gzip;q=0" })).size, 2002);
-    const viaMcp = await post(gateway, "/mcp", tool("web.text", { bytes: 2000 }), ACCEPT);
+    const viaMcp = await post(gateway, "/mcp", tool("web_text", { bytes: 2000 }), ACCEPT);
     assert.equal(viaMcp.headers["content-encoding"], "gzip");
   });
 
@@ -136,7 +136,7 @@ describe("with the options", () => {
     const msg = crypto.randomBytes(1000).toString("hex");
     const body = zlib.gzipSync(JSON.stringify({ msg }));
     assert.equal((await call("demo/echo", body, GZIP)).json, msg);
-    const viaMcp = await post(gateway, "/mcp", zlib.gzipSync(JSON.stringify(tool("web.text", { bytes: 1 }))), GZIP);
+    const viaMcp = await post(gateway, "/mcp", zlib.gzipSync(JSON.stringify(tool("web_text", { bytes: 1 }))), GZIP);
     assert.equal(viaMcp.json.result.isError, false);
     assert.equal((await call("demo/echo", '\ufeff{"msg":"m"}')).json, "m");
     for (const [bytes, headers, status, message] of [

@@ -103,12 +103,8 @@ for (const revision of [MODERN, "2025-11-25"])
       assert.match(await gateway.waitLine(/result cannot be sent/), /cannot encode a pid as JSON/);
     });
 
-    it("calls a tool by its dotted name too", async () => {
-      assert.deepEqual(value(await call("web.table")), [{ id: 1 }, { id: 2 }]);
-    });
-
     it("cannot call what is not listed", async () => {
-      for (const name of ["demo_echo", "demo.echo", "demo", "web_nothing"])
+      for (const name of ["demo_echo", "web.table", "demo", "web_nothing"])
         await assert.rejects(call(name, { msg: "x" }), { code: -32602 });
     });
 

@@ -29,7 +29,7 @@ const typed = ({ code, message, error, details }) => ({ code, message: message ?
 const byHttp = (name, args, headers) => post(gateway, `/api/typed/${name}`, args, headers);
 
 async function byMcp(name, args, service = "typed") {
-  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `${service}.${name}`, arguments: args } };
+  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `${service}_${name}`, arguments: args } };
   const { result } = (await post(gateway, "/mcp", body)).json;
   assert.equal(result.isError, true);
   return JSON.parse(result.content[0].text);

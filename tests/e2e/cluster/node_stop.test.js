@@ -90,7 +90,7 @@ function post(gateway, route, body) {
 }
 
 async function tool(gateway, id) {
-  const params = { name: "user_service.sync", arguments: { id } };
+  const params = { name: "user-service_sync", arguments: { id } };
   return post(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params });
 }
 

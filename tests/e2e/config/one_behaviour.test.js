@@ -32,7 +32,7 @@ it("checks running streams", async () => {
 });
 
 it("takes a deleted option for an unknown key, and names its line", () => {
-  for (const line of ["requests: {per_node_configs: true}", "security: {watch_files: true}"]) {
+  for (const line of ["defaults: 1.3", "security: {watch_files: true}"]) {
     const [status, said] = check(line);
     assert.equal(status, 78, line);
     assert.match(said, /checked\.yml:4: .*unknown/);

@@ -194,7 +194,7 @@ it("answers by HTTP and MCP", async () => {
     FEED.map(rows),
   );
   assert.equal((await http("/api/user_service/tuple", { n: N })).status, 500);
-  const params = { name: "user_service.rows", arguments: { n: N } };
+  const params = { name: "user-service_rows", arguments: { n: N } };
   const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params };
   const { json } = await http("/mcp", call, { accept: "application/json, text/event-stream" });
   assert.deepEqual(JSON.parse(json.result.content[0].text), rows(N));
@@ -205,7 +205,7 @@ it("gives MCP the large items of a stream as progress and as its result", async 
     jsonrpc: "2.0",
     id: 1,
     method: "tools/call",
-    params: { name: "user_service.feed", arguments: { n: N }, _meta: meta },
+    params: { name: "user-service_feed", arguments: { n: N }, _meta: meta },
   });
   const accept = { accept: "application/json, text/event-stream" };
   assert.deepEqual(JSON.parse((await http("/mcp", call({}), accept)).json.result.content[0].text), FEED.map(rows));

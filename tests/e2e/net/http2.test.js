@@ -145,7 +145,7 @@ it("a waiting poll, calls and MCP share a connection", async (t) => {
   const poll = ask(session, `${where}&token=${token}`);
   const calls = await Promise.all(Array.from({ length: 50 }, () => add(session)));
   assert.deepEqual([...new Set(calls.map(({ status }) => status))], [200]);
-  const params = { name: "user_service.add", arguments: { a: 20, b: 22 } };
+  const params = { name: "user-service_add", arguments: { a: 20, b: 22 } };
   const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/call", params });
   assert.match((await ask(session, "/mcp?user_id=u1", { body, ...JSON_TYPE })).body, /"text":"42"/);
   const join = { body: '["1","1","api:lobby","phx_join",{}]', "content-type": "application/x-ndjson" };

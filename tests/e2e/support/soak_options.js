@@ -128,7 +128,6 @@ const DRAWN = {
 
 // Reasons, each with its options. `a.{b c}` stands for a.b and a.c.
 const EXCUSED = {
-  "It has no effect.": ["defaults"],
   "It needs an authority and a network namespace; acme.test.js renews under calls.": [
     "acme.{hosts url ca_file folder publish_development}",
   ],

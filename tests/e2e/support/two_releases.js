@@ -71,7 +71,7 @@ function byHttp(gateway, agent = kept) {
 
 function byMcp(gateway) {
   async function call(service, type, args = argsOf(type)) {
-    const params = { name: `${service}.${type}`, arguments: args };
+    const params = { name: `${service.replaceAll("_", "-")}_${type}`, arguments: args };
     const body = await post(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }, kept);
     return body.error || body.result.isError ? refusal(body) : JSON.parse(body.result.content[0].text);
   }

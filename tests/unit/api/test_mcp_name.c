@@ -36,8 +36,8 @@ static void no_two_functions_share_a_name(void **state)
         struct mcp_name first;
         mcp_name_portable(service, function, &names[i]);
         struct slice text = mcp_name_text(&names[i]);
-        assert_in_range(text.len, 1, MCP_PORTABLE_MAX);
-        assert_true(mcp_name_is_valid(text) && !memchr(text.ptr, '.', text.len));
+        assert_in_range(text.len, 1, MCP_NAME_MAX);
+        assert_true(mcp_name_is_valid(text));
         assert_true(mcp_name_of_service(text, service));
         if (mcp_name_split(text, &first, &second))
             assert_true(slice_eq(mcp_name_text(&first), service) && slice_eq(second, function));
