@@ -7,6 +7,7 @@
 const crypto = require("node:crypto");
 const { Presence } = require("phoenix");
 const { Conn } = require("../client");
+const { NumberedConn } = require("./numbered_poller");
 const { PollConn } = require("./poller");
 const { atLast, within } = require("../harness");
 const { SECRET } = require("./soak_config");
@@ -53,7 +54,8 @@ class Client {
   }
 
   // Returns whether it has connected. With lifeS it has a token that lasts so long. The requests of a client that polls may come
-  // to any gateway. Half of the WebSockets compress, and a third have TLS.
+  // to any gateway; half of those clients number their messages, and lose answers.
+  // Half of the WebSockets compress, and a third have TLS.
   async connect(gateway, { lifeS, polls, onlyCalls = gateway.isAlone, compresses = this.random.chance(0.5) } = {}) {
     const r = this.random;
     const proof = lifeS ? `&token=${tokenOf(this.user, lifeS)}` : "";
@@ -63,7 +65,7 @@ class Client {
     const through = !gateway.isAlone && r.chance(0.5) ? this.ledger.gateways : [gateway];
     Object.assign(this, { gateway, onlyCalls, hasToken: Boolean(lifeS), isSentAway: false, inRoom: false, conn: null });
     try {
-      this.conn = await (polls ? PollConn.open(gateway, query, { through })
+      this.conn = await (polls ? r.pick([PollConn, NumberedConn]).open(gateway, query, { through, loses: () => r.chance(0.1) })
         : Conn.open(r.chance(1 / 3) ? gateway.tls : gateway, query, { path, perMessageDeflate: compresses && DEFLATE }));
       if (!polls && socket.serializer === "toon") await speakToon(this.conn);
       this.orderedTopic = r.pick([ORDERED, WRITES]);

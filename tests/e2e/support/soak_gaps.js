@@ -4,6 +4,7 @@
 "use strict";
 const { Conn } = require("../client");
 const { TIMED, atLast, eventually, patience, sleep } = require("../harness");
+const { NumberedConn } = require("./numbered_poller");
 const { PollConn } = require("./poller");
 const { BOOT_MS } = require("./soak_nodes");
 
@@ -72,8 +73,9 @@ class Reader {
   // Stays for a while on any gateway, by WebSocket or by long polling through all of them.
   async visit() {
     const { random, world } = this;
-    const way = random.chance(0.5) ? PollConn : Conn;
-    const conn = await way.open(random.pick(world.open), "vsn=2.0.0", { through: world.open }).catch(() => null);
+    const way = random.pick([Conn, Conn, PollConn, NumberedConn]);
+    const options = { through: world.open, loses: () => random.chance(0.1) };
+    const conn = await way.open(random.pick(world.open), "vsn=2.0.0", options).catch(() => null);
     if (!conn) return sleep(100); // its gateway has just stopped
     this.join(conn);
     const reading = this.read(conn);
