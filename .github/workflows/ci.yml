@@ -1,5 +1,5 @@
 # Each change passes the gate, and the package's tests on the newest Elixir. The weekly jobs run the long checks, and
-# find what new releases of the libraries or of macOS have broken.
+# find what new releases of the libraries or of macOS have broken, and what the libraries' main branches will break.
 name: CI
 
 on:
@@ -93,6 +93,35 @@ jobs:
         working-directory: ${{ runner.temp }}
       - run: make docs
       - run: make phoenix
+
+  # Unreleased code may be at fault itself, so this job reports a failure as a warning.
+  main-branches:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    continue-on-error: true
+    env:
+      DEPS_DIR: /tmp/main-branches
+      CHROMIUM: /usr/bin/google-chrome
+    steps:
+      - uses: actions/checkout@v6
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: erlef/setup-beam@v1
+        with: {otp-version: "28", elixir-version: "1.19"}
+      - run: sh rel/setup.sh test
+      - name: Get the main branches
+        run: |
+          for repository in phoenixframework/{phoenix,phoenix_live_view,phoenix_pubsub} elixir-plug/{plug,plug_crypto} \
+            phoenixframework/{websock,websock_adapter} mtrudel/{bandit,thousand_island}; do
+            folder="$DEPS_DIR/${repository#*/}"
+            git clone --quiet --depth 1 "https://github.com/$repository" "$folder"
+            echo "- $repository $(git -C "$folder" log -1 --format='%h of %cs')" >> "$GITHUB_STEP_SUMMARY"
+          done
+      - id: tests
+        continue-on-error: true
+        run: make phoenix PHOENIX=main GET_DEPS='mix deps.get'
+      - if: steps.tests.outcome == 'failure'
+        run: echo "::warning::make phoenix fails with the libraries' main branches" | tee -a "$GITHUB_STEP_SUMMARY"
 
   macos:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

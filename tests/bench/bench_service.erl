@@ -5,7 +5,7 @@
 %% once, because it is the gateway that is measured. Runs until it is killed; prints "ready" when it can be called.
 -module(bench_service).
 -export([main/0, configs/1, echo/1, checked/5, list_users/0, count/0, served/1, lasting/0, spin/0]).
--export([spread_configs/1, none_configs/1, init/1, handle_call/3]).
+-export([spread_configs/1, none_configs/1, padded_configs/1, padded/2, init/1, handle_call/3]).
 
 main() ->
     persistent_term:put(?MODULE, [user(N) || N <- lists:seq(1, 50)]),
@@ -15,6 +15,13 @@ main() ->
     receive stop -> ok end.
 
 echo(Msg) -> {ok, Msg}.
+
+padded(Bytes, Msg) -> {ok, <<Msg/binary, (binary:copy(<<".">>, Bytes - byte_size(Msg)))/binary>>}.
+
+%% An echo whose result is filled up to so many bytes.
+padded_configs(Bytes) ->
+    {ok, [Echo | Others]} = configs(5),
+    {ok, [Echo#{mfa => {?MODULE, padded, [Bytes]}} | Others]}.
 
 %% An echo by way of a GenServer, as most functions ask some process.
 served(Msg) -> gen_server:call(?MODULE, Msg).

@@ -9,6 +9,7 @@ const { promisify } = require("node:util");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { BINARY, ctl, eventually } = require("../e2e/harness");
+const { NumberedConn } = require("../e2e/support/numbered_poller");
 const { PollConn } = require("../e2e/support/poller");
 const rig = require("./call_rig");
 const { startNodes } = require("./many_nodes");
@@ -93,7 +94,7 @@ const pushes = (conn) => async (calls) => {
   while (calls-- > 0) {
     const call = { service: "bench_service", request_type: "echo", request_id: `r${calls}`, args: { msg: "hello" } };
     conn.send(["1", "2", "api:lobby", "api", call]);
-    assert.match(await conn.inbox.take(PATIENCE_MS), /"result":"hello"/);
+    assert.match(await conn.inbox.take(PATIENCE_MS), /"result":"hello\.*"/);
     assert.match(await conn.inbox.take(PATIENCE_MS), /phx_reply/);
   }
 };
@@ -106,13 +107,18 @@ const CALLERS = {
   MCP: (gateway) => posts(gateway, "/mcp", { jsonrpc: "2.0", id: 1, ...TOOL_CALL }),
 };
 
-async function countLoneCall(bench, caller) {
-  const all = await count(bench, (text) => text.replace(/^services:/m, INTERFACES), async (gateway) => {
+async function countLoneCall(bench, caller, calls = LONE_CALLS, edit = (text) => text) {
+  const all = await count(bench, (text) => edit(text).replace(/^services:/m, INTERFACES), async (gateway) => {
     const call = await caller(gateway);
-    await call(LONE_CALLS / 10);
-    return () => call(LONE_CALLS);
+    await call(calls / 10);
+    return () => call(calls);
   });
-  return all / LONE_CALLS;
+  return all / calls;
+}
+
+function countPolledCall(bench, way, bytes, calls) {
+  const caller = async (gateway) => pushes(await (await way.open(gateway, "user_id=u1&vsn=2.0.0")).join());
+  return countLoneCall(bench, caller, calls, pulling([bench.service.node], "padded_configs", bytes));
 }
 
 // Each client sends its `none` calls at once, and reads their acknowledgements.
@@ -193,6 +199,15 @@ const CASES = {
     for (const [name, caller] of Object.entries(CALLERS)) {
       const [ours, theirs] = [await countLoneCall(bench, caller), await countLoneCall(before, caller)];
       rows.push([`a lone call by ${name}`, ours], ["÷ the last release", ours / theirs, 1.05]);
+    }
+    return rows;
+  },
+  async numbered(bench) {
+    const rows = [];
+    for (const [bytes, calls] of [[5, LONE_CALLS], [200000, 50]]) {
+      const plain = await countPolledCall(bench, PollConn, bytes, calls);
+      const numbered = await countPolledCall(bench, NumberedConn, bytes, calls);
+      rows.push([`a result of ${bytes} bytes by numbered polls`, numbered], ["÷ without numbers", numbered / plain, 1.1]);
     }
     return rows;
   },

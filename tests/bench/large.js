@@ -7,6 +7,7 @@ const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { Run, config, freePort, sleep } = require("../e2e/harness");
 const { post } = require("../e2e/support/http_client");
+const { NumberedConn } = require("../e2e/support/numbered_poller");
 const { PollConn } = require("../e2e/support/poller");
 const { watchTurns } = require("./turns");
 
@@ -120,6 +121,7 @@ async function main(run) {
         return [["/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }]];
       }),
     "long polling": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),
+    "numbered poll": async () => (await NumberedConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),
     "forwarded poll": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0", { through: [other] })).join(),
   };
   console.log("large: the longest turn of the loop in milliseconds (budget 20)");

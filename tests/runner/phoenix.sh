@@ -35,6 +35,13 @@ test_app() {
         phoenix_guide phoenix_functions files spans
 }
 
+# It needs PHOENIX=main, so it is not among all_parts.
+test_main() {
+    export PHOENIX=main
+    compile tests/hosted/phoenix_app phoenix-main
+    e2e phoenix_main
+}
+
 test_gen_api() {
     export PHOENIX_GEN_API=compare
     [ -z "${RECORD:-}" ] || PHOENIX_GEN_API=record
@@ -99,7 +106,14 @@ run_part() (
 )
 
 # Only the first part can use an older Phoenix.
-if [ "$phoenix" = 1.8 ]; then parts=${*:-$all_parts}; else parts=${*:-app}; fi
+case $phoenix in
+1.8) parts=${*:-$all_parts} ;;
+main)
+    : "${DEPS_DIR:?must name the folder with the main branches}"
+    parts=${*:-main app} all_parts="main $all_parts"
+    ;;
+*) parts=${*:-app} ;;
+esac
 for part in $parts; do
     case " $all_parts " in
     *" $part "*) ;;
