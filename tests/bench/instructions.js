@@ -207,7 +207,8 @@ const CASES = {
     for (const [bytes, calls] of [[5, LONE_CALLS], [200000, 50]]) {
       const plain = await countPolledCall(bench, PollConn, bytes, calls);
       const numbered = await countPolledCall(bench, NumberedConn, bytes, calls);
-      rows.push([`a result of ${bytes} bytes by numbered polls`, numbered], ["÷ without numbers", numbered / plain, 1.1]);
+      rows.push([`a result of ${bytes} bytes by numbered polls`, numbered]);
+      rows.push(["÷ without numbers", numbered / plain, 1.1]);
     }
     return rows;
   },
