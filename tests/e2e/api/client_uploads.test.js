@@ -16,7 +16,9 @@ const CODE = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`,
 const { createHttpClient } = runInThisContext(CODE);
 const NOT_RUN = { can_retry: false, outcome: "not_run" };
 
-const note = () => new File(['{"a":1}'], "note.json", { type: "application/json" });
+const NOTE = '{"a":1}'.padEnd(65_537); // too large for one call
+const note = () => new File([NOTE], "note.json", { type: "application/json" });
+const small = (text = "hi") => new File([text], "a.txt");
 const facts = ({ error }) => [error.code, error.outcome, error.canRetry];
 
 class Site {
@@ -50,7 +52,8 @@ class Site {
     if (request.method === "PUT") return this.store(request, response);
     const args = await json(request);
     this.calls.push(args);
-    const error = this.refusal(args) ?? (args.file && !args.file.receipt ? this.uploadRequest : undefined);
+    const lacksBytes = args.file && !args.file.receipt && !args.file.data;
+    const error = this.refusal(args) ?? (lacksBytes ? this.uploadRequest : undefined);
     response.writeHead(error ? 400 : 200).end(JSON.stringify(error ?? args));
   }
 
@@ -81,11 +84,11 @@ it("describes the file, sends its bytes without their type, and calls again with
   const site = await Site.start(t);
   const progress = [];
   const { data } = await site.attach({ id: 1 }, { onProgress: (...bytes) => progress.push(bytes) });
-  const file = { name: "note.json", type: "application/json", size: 7 };
+  const file = { name: "note.json", type: "application/json", size: NOTE.length };
   assert.deepEqual(site.calls, [{ id: 1, file }, data]);
   assert.deepEqual(data, { id: 1, file: { ...file, receipt: "receipt 1" } });
-  assert.deepEqual(site.puts, [{ type: "application/octet-stream", bytes: Buffer.from('{"a":1}') }]);
-  assert.deepEqual(progress, [[7, 7]]);
+  assert.deepEqual(site.puts, [{ type: "application/octet-stream", bytes: Buffer.from(NOTE) }]);
+  assert.deepEqual(progress, [[NOTE.length, NOTE.length]]);
   assert.deepEqual(await site.attach({ file: null }), { data: { file: null } });
 });
 
@@ -135,11 +138,68 @@ it("sends no bytes for a refused call, nor for a function's own error that names
   assert.deepEqual(site.puts, []);
 });
 
-it("does not start again by itself if the receipt no longer counts", async (t) => {
+it("starts once more if the receipt no longer counts, or the PUT's server has gone", async (t) => {
+  for (const status of [200, 0, 502, 503]) {
+    const site = await Site.start(t);
+    site.refusal = ({ file }) => (file.receipt === "receipt 1" ? site.uploadRequest : undefined);
+    site.beforePut = async () => (site.putStatus = site.puts.length === 1 ? status : 200);
+    assert.equal((await site.attach()).data?.file.receipt, "receipt 2");
+  }
   const site = await Site.start(t);
   site.refusal = () => site.uploadRequest;
   assert.deepEqual(facts(await site.attach()), ["unavailable", "not_run", true]);
-  assert.deepEqual([site.calls.length, site.puts.length], [2, 1]);
+  assert.equal(site.puts.length, 2);
+});
+
+it("does not start again as another user, nor if the last call may have run", async (t) => {
+  const site = await Site.start(t);
+  site.refusal = () => site.uploadRequest;
+  site.beforePut = async () => (site.user = "bob");
+  assert.deepEqual([...facts(await site.attach()), site.puts.length], ["unavailable", "not_run", true, 1]);
+  const lost = { code: "unavailable", message: "lost", can_retry: false, outcome: "unknown" };
+  site.refusal = ({ file }) => file.receipt && lost;
+  assert.deepEqual([...facts(await site.attach()), site.puts.length], ["unavailable", "unknown", false, 2]);
+});
+
+it("names the origin that a PUT cannot reach", async (t) => {
+  const site = await Site.start(t);
+  site.putStatus = 0;
+  assert.equal((await site.attach()).error.message, `the upload's connection to ${site.url} has failed`);
+});
+
+it("sends a small file inside its call, and by a PUT if those bytes are refused", async (t) => {
+  const site = await Site.start(t);
+  const [file, progress] = [{ name: "a.txt", type: "", size: 2 }, []];
+  const { data } = await site.attach({ file: small() }, { onProgress: (...bytes) => progress.push(bytes) });
+  assert.deepEqual([data, site.calls.length, progress], [{ file: { ...file, data: "aGk=" } }, 1, [[2, 2]]]);
+  // This is the answer of a node of 2.0.0.
+  const details = { file: ['map argument "file" contains rejected keys: ["data"]'], "file.*": ["unknown key"] };
+  const refusal = { ...NOT_RUN, code: "invalid_argument", message: details.file[0], details };
+  site.refusal = (args) => (args.file.data ? refusal : undefined);
+  assert.deepEqual(await site.attach({ file: small() }), { data: { file: { ...file, receipt: "receipt 1" } } });
+  for (const change of [{ outcome: "answered" }, { details: { id: ["is wrong"] } }, { code: "permission_denied" }]) {
+    const calls = site.calls.length;
+    site.refusal = () => ({ ...refusal, ...change });
+    assert.equal((await site.attach({ file: small() })).error.message, refusal.message);
+    assert.equal(site.calls.length, calls + 1);
+  }
+});
+
+it("has eight small files inside calls at once, and the others take their turn", async (t) => {
+  const site = await Site.start(t);
+  const ends = await Promise.all(Array.from({ length: 20 }, (_, id) => site.attach({ id, file: small(`${id}`) })));
+  assert.deepEqual([ends.filter(({ data }) => data.file.data).length, site.puts.length], [8, 12]);
+  assert.ok((await site.attach({ file: small() })).data.file.data);
+});
+
+it("does not call with a small file that cannot be read, or after an abort", async (t) => {
+  const site = await Site.start(t);
+  const file = Object.assign(small(), { arrayBuffer: () => Promise.reject(new Error("it was moved")) });
+  assert.deepEqual(facts(await site.attach({ file })), ["unavailable", "not_run", true]);
+  const controller = new AbortController();
+  const end = site.attach({ file: small() }, { signal: controller.signal });
+  controller.abort();
+  assert.deepEqual([...facts(await end), site.calls], ["canceled", "not_run", false, []]);
 });
 
 it("does not call again after a PUT that has failed or was aborted", async (t) => {
@@ -153,7 +213,7 @@ it("does not call again after a PUT that has failed or was aborted", async (t) =
   site.beforePut = () => new Promise(() => controller.abort("enough"));
   const end = await site.attach({}, { signal: controller.signal });
   assert.deepEqual([...facts(end), end.error.cause], ["canceled", "not_run", false, "enough"]);
-  assert.deepEqual(site.calls.map(({ file }) => file.receipt), Array(5).fill(undefined));
+  assert.deepEqual(site.calls.map(({ file }) => file.receipt), Array(6).fill(undefined));
 });
 
 it("groups issues under the keys of fieldErrors, which a file's name does not change", async (t) => {

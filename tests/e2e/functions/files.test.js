@@ -3,21 +3,29 @@
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
+const { Blob, File } = require("node:buffer");
 const crypto = require("node:crypto");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
+const { buffer } = require("node:stream/consumers");
 const { after, before, it } = require("node:test");
-const { Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
+const { runInThisContext } = require("node:vm");
+const { ROOT, Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
+const { random } = require("../support/attack");
 const { awaitTypes } = require("../support/descriptions");
 const desk = require("../support/helpdesk");
 const { read } = require("../support/http_client");
+const { compileClient } = require("../support/till");
 
 const [NEAR, FAR] = [desk.HOST, "far.example"];
 const BYTES = crypto.createHash("shake256", { outputLength: 600_000 }).update("a file").digest();
 const LINE = `${"x".repeat(999)}\n`;
+const SEED = Number(process.env.SEED ?? 1);
+const [INLINE_BYTES, ONE_WRITE_BYTES] = [65_536, 256_000];
+const CLIENT = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
 
-let run, near, far, gateway;
+let run, near, far, gateway, withWorkers;
 
 const call = (...args) => desk.call(gateway, ...args);
 const put = (url, bytes, host = NEAR, headers = {}) => desk.put(gateway, url, bytes, { host, headers });
@@ -27,6 +35,7 @@ const setState = (user, state) => near.run(`:persistent_term.put({:state, "${use
 const files = () => [near, far].flatMap((node) => desk.temporaryFiles(run, node));
 const noFileIsLeft = () => eventually(() => files().length === 0, "the temporary files are deleted");
 const describe = (bytes, more) => ({ name: "a.pdf", type: "application/pdf", size: bytes.length, ...more });
+const inline = (bytes, more) => describe(bytes, { data: Buffer.from(bytes).toString("base64"), ...more });
 const attach = (user, file, headers) => call(user, "attach", { id: 1, file }, headers);
 
 function uploadUrl({ status, json }) {
@@ -51,6 +60,25 @@ function beginPut(url, host) {
   return request;
 }
 
+// Returns the generated client of a user. Its PUTs go to the gateway, by the host that `putHost` gives.
+function clientOf(user, at = gateway, putHost = () => NEAR) {
+  const steps = [];
+  async function fetchOnLoopback(url, init) {
+    steps.push(init.method);
+    if (init.method !== "PUT") return fetch(url, init);
+    const { status, text } = await desk.put(at, url, Buffer.from(await init.body.arrayBuffer()), { host: putHost() });
+    await api.afterPut?.();
+    return new Response(text, { status });
+  }
+  const { createHttpClient } = runInThisContext(`(fetch) => ${CLIENT}`)(fetchOnLoopback);
+  const api = createHttpClient(`http://127.0.0.1:${at.port}/api`, { token: () => `${user}.${desk.SECRET}` });
+  return Object.assign(api, { steps });
+}
+
+// Draws sizes on both sides of a threshold.
+const sizesAround = (limit, r) =>
+  [0, 1, 2, limit - 1, limit, limit + 1, r.below(limit), r.below(limit), limit + r.below(limit)];
+
 async function exportUrl(args, user = "ada") {
   const { status, json } = await call(user, "export", { text: LINE, ...args });
   assert.equal(status, 200);
@@ -63,6 +91,9 @@ before(async () => {
   far = await desk.startDesk(run, "far");
   gateway = await run.gateway(desk.settings(near, { [NEAR]: near, [FAR]: far }));
   for (const name of ["near", "far"]) await gateway.waitLine(new RegExp(`ready for pages.*${name}@`));
+  const more = "workers: 2\nrequests: {max_payload_bytes: 50000}\n";
+  withWorkers = await run.gateway(desk.settings(near) + more, { name: "workers" });
+  await withWorkers.waitLine(/ready for pages.*near@/);
 });
 after(() => run?.stop());
 
@@ -98,7 +129,8 @@ for (const host of [NEAR, FAR]) {
       assert.equal(headers["content-length"], args.kind === "lines" ? undefined : "700000");
       assert.equal(headers["content-type"], "application/octet-stream");
       assert.equal(headers["x-content-type-options"], "nosniff");
-      assert.equal(headers["content-disposition"], "attachment; filename*=utf-8''%C3%A9%22%0D%0A.html");
+      const names = `filename="____.html"; filename*=utf-8''%C3%A9%22%0D%0A.html`;
+      assert.equal(headers["content-disposition"], `attachment; ${names}`);
     }
     assert.equal((await read(await get(await exportUrl({ kind: "lines", count: 0 }), host))).text, "");
   });
@@ -112,7 +144,153 @@ for (const host of [NEAR, FAR]) {
     endless.destroy();
     await eventually(async () => (await count("closed")) === closed + 1, "the export has cleaned up");
   });
+
+  it(`sends the lines of a slow export by ${host} as they come, and stops it if its client leaves`, async () => {
+    const [closed, made] = [await count("closed"), await count("slow_lines")];
+    const response = await get(await exportUrl({ kind: "slow", text: "x".repeat(100), count: 1e12 }), host);
+    const [first] = await once(response, "data");
+    assert.ok(first.length < 10_000, `the first ${first.length} bytes came at once`);
+    response.destroy();
+    await eventually(async () => (await count("closed")) === closed + 1, "the export has cleaned up");
+    assert.ok((await count("slow_lines")) - made < 640, "the export went on until a part was full");
+  });
+
+  it(`fails a download by ${host} whose file shrinks, and keeps a temporary file until it is sent`, async () => {
+    const large = Buffer.alloc(40_000_000, BYTES); // more than the buffers on its way take
+    fs.writeFileSync(`${run.dir}/shrinks`, large);
+    const [whole, cut] = await Promise.all(
+      ["temporary", "file"].map(async (kind) => get(await exportUrl({ kind, text: "shrinks" }), host)),
+    );
+    fs.truncateSync(`${run.dir}/shrinks`, 30_000_000);
+    await assert.rejects(buffer(cut), /aborted/);
+    await (host === NEAR ? near : far).waitLine(/shrinks has shrunk while it was sent/);
+    assert.deepEqual(files(), [large.length]);
+    assert.ok(large.equals(await buffer(whole)));
+    await noFileIsLeft();
+  });
 }
+
+// By FAR, a file always goes in parts.
+it(`gives drawn downloads the same bytes and errors by each way (seed ${SEED}) (F-1636)`, async () => {
+  const r = random(SEED);
+  async function byEachWay(args) {
+    const answers = [];
+    for (const [at, host] of [[gateway, FAR], [gateway, NEAR], [withWorkers, NEAR]]) {
+      const response = await desk.visit(at, "GET", await exportUrl(args), { host });
+      const headers = Object.entries(response.headers).filter(([name]) => /^(content|cache|x-content)/.test(name));
+      answers.push([response.statusCode, desk.digestOf(await buffer(response)), Object.fromEntries(headers)]);
+    }
+    assert.deepEqual(answers.slice(1), [answers[0], answers[0]], JSON.stringify(args));
+    return answers[0];
+  }
+  for (const size of sizesAround(ONE_WRITE_BYTES, r)) {
+    const bytes = BYTES.subarray(r.below(BYTES.length - size)).subarray(0, size);
+    fs.writeFileSync(`${run.dir}/drawn`, bytes);
+    const [status, digest, headers] = await byEachWay({ kind: r.pick(["file", "temporary"]), text: "drawn" });
+    assert.deepEqual([status, digest, headers["content-length"]], [200, desk.digestOf(bytes), `${size}`]);
+    assert.equal((await byEachWay({ kind: "binary", text: "x", count: size }))[1], desk.digestOf("x".repeat(size)));
+  }
+  for (const text of ["no such file", "."]) assert.equal((await byEachWay({ kind: "file", text }))[0], 500);
+  await noFileIsLeft();
+});
+
+it("names a download so that curl finds the name too", async () => {
+  const names = { "report (2).csv": "report (2).csv", "März;1%.csv": "M_rz_1_.csv", "a/b\\😀": "a_b__" };
+  for (const [name, plain] of Object.entries(names)) {
+    const { headers } = await read(await get(await exportUrl({ kind: "binary", name })));
+    assert.equal(/^attachment; filename="(.*)"; filename\*=/.exec(headers["content-disposition"])?.[1], plain);
+  }
+});
+
+it(`gives a function the same file in one call as in three steps (seed ${SEED}) (F-1637)`, async () => {
+  const r = random(SEED);
+  for (const size of sizesAround(INLINE_BYTES, r)) {
+    const bytes = BYTES.subarray(r.below(100_000)).subarray(0, size);
+    const more = { name: r.pick(["a.pdf", "../é\n.txt", ".."]), type: r.pick(["", "image/png", "a\nb"]) };
+    const { json: expected } = await attach("ada", await send("ada", bytes, NEAR, more));
+    const { json } = await attach("ada", inline(bytes, more));
+    assert.equal(expected.digest, desk.digestOf(bytes));
+    if (size <= INLINE_BYTES) assert.deepEqual(json, expected);
+    else assert.deepEqual([json.code, json.issues[0].path], ["invalid_argument", "file.data"]);
+    // The second gateway takes no call of 50,000 bytes, so the client falls back there.
+    for (const [at, limit] of [[gateway, INLINE_BYTES], [withWorkers, 37_000]]) {
+      const api = clientOf("ada", at);
+      const file = new File([bytes], more.name, more);
+      assert.deepEqual(await api.call("helpdesk/attach", { id: 1, file }), expected);
+      if (size <= limit) assert.deepEqual(api.steps, ["POST"]);
+      if (size > INLINE_BYTES) assert.deepEqual(api.steps, ["POST", "PUT", "POST"]);
+    }
+  }
+  await noFileIsLeft();
+});
+
+it("refuses a file inside a call as it refuses its description, and bytes that do not fit it (F-1637)", async () => {
+  const [runs, png] = [await count("uploads"), { type: "image/png" }];
+  await setState("banned", ":banned");
+  for (const [user, name, args, size, more] of [
+    [null, "attach", { id: 1 }, 10],
+    ["banned", "attach", { id: 1 }, 10],
+    ["ada", "attach", { id: 0 }, 10],
+    ["ada", "portrait", {}, 10],
+    ["ada", "portrait", {}, 1001, png],
+  ]) {
+    const bytes = BYTES.subarray(0, size);
+    const [asked, sent] = await Promise.all(
+      [describe, inline].map((as) => call(user, name, { ...args, file: as(bytes, more) }, { "x-request-id": "r" })),
+    );
+    assert.notEqual(asked.json.code, "failed_precondition");
+    assert.deepEqual([sent.status, sent.json], [asked.status, asked.json]);
+  }
+  for (const data of ["", "MTI=", "MTIzNA==", "MT!z", "MTIz\n", "MT=z", "M   ", "é23"]) {
+    const { json } = await attach("ada", describe("123", { data }));
+    assert.deepEqual([json.code, json.issues[0].path], ["invalid_argument", "file.data"], data);
+  }
+  assert.equal(await count("uploads"), runs);
+  await noFileIsLeft();
+});
+
+it("shows a permission callback a small file's description, but not its bytes (F-1637)", async () => {
+  const { json } = await call("ada", "portrait", { file: inline("123", { type: "image/png" }) });
+  assert.equal(json.digest, desk.digestOf("123"));
+  const asked = await near.run('Enum.sort(Map.keys(:ets.lookup_element(Helpdesk, :asked, 2)["file"]))');
+  assert.equal(asked, "[:name, :size, :type]");
+});
+
+it("takes a file input without a file for no file, but a chosen empty file for a file (F-1630)", async () => {
+  const [api, untouched] = [clientOf("ada"), new File([], "", { type: "application/octet-stream" })];
+  for (const file of [untouched, describe("", { name: "" })]) {
+    for (const name of ["report", "portrait"]) assert.equal(await api.call(`helpdesk/${name}`, { file }), null);
+    const { error } = await api.attempt("helpdesk/attach", { id: 1, file });
+    assert.deepEqual([error.fieldErrors, error.outcome], [{ file: ["can't be blank"] }, "not_run"]);
+  }
+  assert.equal((await api.call("helpdesk/report", { file: new File([], "empty.txt") })).name, "empty.txt");
+  assert.equal((await api.call("helpdesk/report", { file: new File(["x"], "") })).name, "file");
+});
+
+it("takes a Blob, which has no name", async () => {
+  for (const bytes of [BYTES, BYTES.subarray(0, 10)]) {
+    const taken = await clientOf("ada").call("helpdesk/report", { file: new Blob([bytes], { type: "image/png" }) });
+    assert.deepEqual([taken.name, taken.type, taken.digest], ["blob", "image/png", desk.digestOf(bytes)]);
+  }
+  assert.equal((await call("ada", "report", { file: inline("1", { name: undefined }) })).json.name, "file");
+});
+
+it("counts the first step of an upload as no failure (F-1631)", async () => {
+  const [errors, from] = [await gateway.metric("requests_error_total"), gateway.lines.length];
+  assert.equal((await attach("counted", await send("counted", BYTES))).status, 200);
+  assert.equal(await gateway.metric("requests_error_total"), errors);
+  assert.deepEqual(gateway.lines.slice(from).filter((line) => /function returned an error.*counted/.test(line)), []);
+});
+
+it("sends a file again whose holder has ended after the PUT, as in a deploy (F-5817)", async () => {
+  const api = clientOf("ada", gateway, () => (api.steps.length === 2 ? FAR : NEAR));
+  api.afterPut = () =>
+    far.run(`for pid <- Process.list(), Process.info(pid, :initial_call) == {:initial_call, {Beamgate.Files.Transfer,
+      :run_holder, 1}}, do: Process.exit(pid, :kill)`);
+  const { digest } = await api.call("helpdesk/attach", { id: 1, file: new File([BYTES], "a.pdf") });
+  assert.deepEqual([digest, api.steps.filter((step) => step === "PUT").length], [desk.digestOf(BYTES), 2]);
+  await noFileIsLeft();
+});
 
 it("hands out no URL before the permission, the scope and the checks", async () => {
   await setState("banned", ":banned");
@@ -153,6 +331,9 @@ it("takes one Idempotency-Key for both calls", async () => {
 
 it("cleans a file's name and type (F-1634)", async () => {
   const names = { "../../etc/x": "x", "C:\\a\\b\0\r\n\x7f.é": "b.é", "..": "file", "a/": "file" };
+  names["a\u0085\u009b\u061c\u200f\u202e\u2066gpj\u00a0.exe"] = "agpj\u00a0.exe";
+  names[`${"é".repeat(50_000)}.pdf`] = `${"é".repeat(125)}.pdf`;
+  names[`x${".".repeat(255)}`] = "file";
   for (const [name, expected] of Object.entries(names)) {
     const { json } = await attach("ada", await send("ada", Buffer.from("x"), NEAR, { name, type: "a\r\nb: c" }));
     assert.deepEqual([json.name, json.type], [expected, "application/octet-stream"]);
@@ -219,7 +400,7 @@ it("describes an upload in OpenAPI", async () => {
   const { paths } = JSON.parse((await gateway.get("/api/openapi.json")).body);
   const { requestBody, responses } = paths[Object.keys(paths).find((path) => path.endsWith("/attach"))].post;
   const { file } = requestBody.content["application/json"].schema.properties;
-  assert.deepEqual(Object.keys(file.properties).sort(), ["name", "receipt", "size", "type"]);
+  assert.deepEqual(Object.keys(file.properties).sort(), ["data", "name", "receipt", "size", "type"]);
   assert.match(file.description, /at most 100000000 bytes.*PUT/);
   assert.match(JSON.stringify(responses[400]), /upload_url/);
 });

@@ -76,6 +76,15 @@ it("covers the scope and the conversion, and has an error's code as its status",
   assert.equal(await pick("r2", "e[:status]"), "[nil, :unauthenticated, nil, :invalid_argument, nil, :not_found]");
 });
 
+it("gives the first step of an upload no failing status, and keeps a small file's bytes out (F-1637)", async () => {
+  const file = { name: "a", size: 2, type: "" };
+  await call("ada", "r11", "attach", { id: 1, file });
+  await call("ada", "r11", "attach", { id: 1, file: { ...file, data: "aGk=" } });
+  assert.equal(await pick("r11", "e[:status]"), "[nil, :continue, nil, :ok]");
+  const keys = JSON.parse(await pick("r11", 'Map.keys(e.params["file"])'));
+  assert.deepEqual(keys, Array(4).fill(Object.keys(file)));
+});
+
 it("names the scope function in the gateway's log when that has refused a caller (F-220)", async () => {
   const { json } = await call("banned", "r7", "crash", {});
   assert.deepEqual([json.code, json.details], ["unauthenticated", undefined]);

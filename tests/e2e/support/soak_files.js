@@ -29,8 +29,18 @@ async function upload(anyGateway, user, r, counts) {
   counts.uploads++;
 }
 
+async function uploadInOneCall(anyGateway, user, r, counts) {
+  const bytes = Buffer.alloc(r.below(65_537), user);
+  const isCut = bytes.length > 0 && r.chance(0.2);
+  const file = { name: user, type: "", size: bytes.length, data: bytes.subarray(isCut ? 1 : 0).toString("base64") };
+  const answer = await call(anyGateway(), user, "attach", { id: 1, file });
+  if (answer?.status !== 200) return;
+  assert.deepEqual([answer.json.user, answer.json.name, answer.json.digest], [user, user, desk.digestOf(bytes)]);
+  counts.uploads++;
+}
+
 async function download(anyGateway, user, r, counts) {
-  const args = { kind: r.pick(["binary", "lines", "fails"]), text: user.repeat(100), count: r.below(500) };
+  const args = { kind: r.pick(["binary", "written", "lines", "fails"]), text: user.repeat(100), count: r.below(500) };
   const offer = await call(anyGateway(), user, "export", args);
   if (offer?.status !== 200) return;
   const answers = await Promise.all([1, 2].map(() => get(anyGateway(), offer.json)));
@@ -50,7 +60,8 @@ async function transferFiles(world, counts, name, r, over) {
       await world.nodes.desk.run(`Node.disconnect(:"${world.nodes.front.node}")`);
     };
     try {
-      await Promise.all([r.pick([upload, download])(anyGateway, user, r, counts), r.chance(0.2) && cut()]);
+      const transfer = r.pick([upload, uploadInOneCall, download, download]);
+      await Promise.all([transfer(anyGateway, user, r, counts), r.chance(0.2) && cut()]);
     } catch (error) {
       world.ledger.violations.push(`a file of ${user}: ${error.message}`);
     }

@@ -3,6 +3,8 @@ defmodule Helpdesk do
   # A service with files, for the nodes of tests/hosted/helpdesk.exs. A bearer token is a user's name, a dot and a secret.
   use Beamgate.Service, name: "helpdesk", scope: {__MODULE__, :for_caller}, timeout: 120_000
 
+  @compile {:no_warn_undefined, Plug.Upload}
+
   defstruct [:user]
 
   # Such a session is an encoded term, as in the generated Caller of an application with its own login.
@@ -48,6 +50,15 @@ defmodule Helpdesk do
   @expose allow: :anyone
   def report(file \\ nil), do: file && describe(file)
 
+  @spec portrait(Plug.Upload.t() | nil) :: map | nil
+  @expose allow: {:callback, {__MODULE__, :is_small_image?, []}}, max_bytes: [file: 1000]
+  def portrait(file), do: file && describe(file)
+
+  def is_small_image?(%{args: args}) do
+    :ets.insert(__MODULE__, {:asked, args})
+    args["file"] == nil or args["file"].type == "image/png"
+  end
+
   defp describe(file) do
     note(:uploads)
     digest = File.open!(file.path, [:read, :binary], &digest(&1, :crypto.hash_init(:md5)))
@@ -63,7 +74,7 @@ defmodule Helpdesk do
 
   ## Downloads
 
-  @type kind :: :file | :binary | :lines | :fails | :stalls | :gated | :missing
+  @type kind :: :file | :temporary | :written | :binary | :lines | :slow | :fails | :stalls | :gated | :missing
 
   @spec export(kind, String.t(), non_neg_integer, String.t()) :: String.t()
   @expose allow: :anyone
@@ -76,8 +87,11 @@ defmodule Helpdesk do
 
     case kind do
       :file -> {:file, text}
+      :temporary -> {:file, tap(Plug.Upload.random_file!("export"), &File.cp!(text, &1))}
+      :written -> {:file, tap(Plug.Upload.random_file!("export"), &File.write!(&1, String.duplicate(text, count)))}
       :binary -> {:binary, String.duplicate(text, count)}
       :lines -> Stream.transform(lines, fn -> nil end, &{[&1], &2}, fn _ -> note(:closed) end)
+      :slow -> Stream.transform(lines, fn -> nil end, &{[slowly(&1)], &2}, fn _ -> note(:closed) end)
       :fails -> Stream.concat(lines, Stream.repeatedly(fn -> raise "the export has failed" end))
       :stalls -> Stream.concat(lines, Stream.timer(600_000))
       :gated -> Stream.concat(lines, Stream.map([text], &after_gate/1))
@@ -85,6 +99,7 @@ defmodule Helpdesk do
     end
   end
 
+  defp slowly(line), do: tap(line, fn _ -> Process.sleep(20) && note(:slow_lines) end)
   defp after_gate(text), do: Enum.find_value(Stream.interval(20), fn _ -> File.exists?("gate") && text end)
 
   @spec export_token(Beamgate.Service.caller(), boolean) :: String.t()

@@ -12,7 +12,12 @@ defmodule Beamgate.Files.Transfer do
   @typedoc "The holder has ended, or its node cannot be reached."
   @type loss :: :gone | :unreachable
 
+  @type open_file :: %{file: :file.fd(), size: non_neg_integer(), path: Path.t()}
+  @typep gathered :: {iodata(), bytes :: non_neg_integer(), due_ms :: integer()}
+
   @part_bytes 256_000
+  @gather_bytes 64_000
+  @gather_ms 100
   # An honest client claims its file at once. An abandoned file delays a node's stop by no more than this.
   @prompt_ms 3_000
 
@@ -42,8 +47,9 @@ defmodule Beamgate.Files.Transfer do
     end
   end
 
+  @doc "Returns the holder's next message, or a `t:loss/0`."
   @spec next(peer()) :: term()
-  defp next({holder, tag}) do
+  def next({holder, tag}) do
     receive do
       {^tag, message} -> message
       {:DOWN, ^tag, _, _, :noconnection} -> unreachable(node(holder))
@@ -108,31 +114,50 @@ defmodule Beamgate.Files.Transfer do
   @spec tell(peer(), term()) :: term()
   def tell({reader, tag}, message), do: send(reader, {tag, message})
 
-  @doc "Sends an enumerable of iodata. It is halted if the reader ends."
-  @spec write(peer(), Enumerable.t()) :: term()
-  def write(reader, items) do
-    parts = items |> Stream.chunk_while({[], 0}, &gather/2, &{:cont, elem(&1, 0), nil}) |> Stream.flat_map(&split/1)
-    if Enum.all?(parts, &hand_over(reader, &1)), do: tell(reader, :done)
-  end
-
-  # An application's enumerable may receive any message, so the mailbox has ours only while this function waits.
-  @spec hand_over(peer(), binary()) :: boolean()
-  defp hand_over({pid, tag} = reader, part) do
+  @doc """
+  Tells the reader something, and returns its reply or `:gone`. An application's enumerable may receive any message, so
+  the mailbox has ours only while this function waits.
+  """
+  @spec ask(peer(), term()) :: term()
+  def ask({pid, tag} = reader, message) do
     monitor = Process.monitor(pid)
-    tell(reader, {:part, part})
+    tell(reader, message)
 
     receive do
-      {^tag, :next} -> tap(true, fn _ -> Process.demonitor(monitor, [:flush]) end)
-      {:DOWN, ^monitor, _, _, _} -> false
+      {^tag, reply} -> tap(reply, fn _ -> Process.demonitor(monitor, [:flush]) end)
+      {:DOWN, ^monitor, _, _, _} -> :gone
     end
   end
 
-  # The lines of an export would otherwise cost a round trip each.
-  @spec gather(iodata(), {iodata(), non_neg_integer()}) :: tuple()
-  defp gather(item, {earlier, earlier_bytes}) do
-    bytes = earlier_bytes + IO.iodata_length(item)
-    if bytes < div(@part_bytes, 4), do: {:cont, {[earlier, item], bytes}}, else: {:cont, [earlier, item], {[], 0}}
+  @doc "Sends an enumerable of iodata. It is halted if the reader ends."
+  @spec write(peer(), Enumerable.t()) :: term()
+  def write(reader, items) do
+    with {rest, _, _} <- Enum.reduce_while(items, nothing_gathered(), &gather(&1, &2, reader)),
+         true <- hand_over(reader, rest),
+         do: tell(reader, :done)
   end
+
+  # The lines of an export would otherwise cost a round trip each. Slow ones must flow all the same, since only a
+  # write shows that the client has left.
+  @spec gather(iodata(), gathered(), peer()) :: {:cont, gathered()} | {:halt, :gone}
+  defp gather(item, {earlier, earlier_bytes, due_ms}, reader) do
+    bytes = earlier_bytes + IO.iodata_length(item)
+
+    cond do
+      bytes < @gather_bytes and now_ms() < due_ms -> {:cont, {[earlier, item], bytes, due_ms}}
+      hand_over(reader, [earlier, item]) -> {:cont, nothing_gathered()}
+      true -> {:halt, :gone}
+    end
+  end
+
+  @spec nothing_gathered() :: gathered()
+  defp nothing_gathered, do: {[], 0, now_ms() + @gather_ms}
+
+  @spec now_ms() :: integer()
+  defp now_ms, do: :erlang.monotonic_time(:millisecond)
+
+  @spec hand_over(peer(), iodata()) :: boolean()
+  defp hand_over(reader, data), do: Enum.all?(split(data), &(ask(reader, {:part, &1}) == :next))
 
   @spec split(iodata()) :: [binary()]
   defp split(data) when not is_binary(data), do: split(IO.iodata_to_binary(data))
@@ -140,19 +165,34 @@ defmodule Beamgate.Files.Transfer do
   defp split(""), do: []
   defp split(rest), do: [rest]
 
-  @doc "Opens a file, which stays open until this process ends. Returns its size, and exactly that many bytes in parts."
-  @spec open_file!(Path.t()) :: {non_neg_integer(), Enumerable.t()}
+  @doc "Opens a file, which stays open until this process ends."
+  @spec open_file!(Path.t()) :: open_file()
   def open_file!(path) do
     file = File.open!(path, [:read, :raw, :binary])
     {:ok, size} = :file.position(file, :eof)
-    {size, Stream.unfold(0, &if(&1 < size, do: read_part!(file, &1, min(size - &1, @part_bytes), path)))}
+    %{file: file, size: size, path: path}
   end
+
+  @doc "Returns as many bytes as the file had when it was opened, in parts."
+  @spec parts(open_file()) :: Enumerable.t()
+  def parts(%{file: file, size: size, path: path}),
+    do: Stream.unfold(0, &if(&1 < size, do: read_part!(file, &1, min(size - &1, @part_bytes), path)))
+
+  @doc "Raises if the file is smaller than when it was opened."
+  @spec check_size!(open_file()) :: :ok
+  def check_size!(%{file: file, size: size, path: path}) do
+    {:ok, now} = :file.position(file, :eof)
+    if now < size, do: shrunk!(path), else: :ok
+  end
+
+  @spec shrunk!(Path.t()) :: no_return()
+  defp shrunk!(path), do: raise("#{path} has shrunk while it was sent")
 
   @spec read_part!(:file.fd(), non_neg_integer(), pos_integer(), Path.t()) :: {binary(), pos_integer()}
   defp read_part!(file, offset, bytes, path) do
     case :file.pread(file, offset, bytes) do
       {:ok, part} -> {part, offset + byte_size(part)}
-      :eof -> raise "#{path} has shrunk while it was sent"
+      :eof -> shrunk!(path)
       {:error, reason} -> raise File.Error, reason: reason, action: "read", path: path
     end
   end

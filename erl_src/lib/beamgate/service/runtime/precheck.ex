@@ -49,7 +49,7 @@ defmodule Beamgate.Service.Runtime.Precheck do
       device_id: info[:device_id],
       user_id: info[:user_id],
       user_roles: if(present != [], do: present),
-      args: Enum.into(given, exposed.constant_defaults)
+      args: given |> Map.new() |> with_file_described(exposed.upload) |> Enum.into(exposed.constant_defaults)
     }
 
     apply(judge, function, [request | args])
@@ -64,6 +64,7 @@ defmodule Beamgate.Service.Runtime.Precheck do
 
   @spec ask(map(), map(), {Supporter.exposed(), [{String.t(), Cast.rule()}]}, {module(), atom(), [term()]}) :: term()
   defp ask(request, sent, {exposed, rules}, {judge, function, args}) do
+    sent = with_file_described(sent, exposed.upload)
     defaults = Map.drop(exposed.constant_defaults, Map.keys(sent))
     given = Enum.reject(rules, fn {name, _} -> is_map_key(defaults, name) end)
     names = Enum.map(given, &elem(&1, 0))
@@ -75,6 +76,20 @@ defmodule Beamgate.Service.Runtime.Precheck do
 
       {:error, refusal} ->
         invalid(refusal)
+    end
+  end
+
+  # A callback gets no bytes of an upload, and no file for an input that has none (F-1637). The keys are texts before
+  # the conversion, and atoms after it.
+  @spec with_file_described(args :: map(), upload :: {String.t(), pos_integer()} | nil) :: map()
+  defp with_file_described(args, nil), do: args
+
+  defp with_file_described(args, {name, _}) do
+    case args[name] do
+      %{"name" => "", "size" => size} when size == 0 -> Map.delete(args, name)
+      %{name: "", size: 0} -> Map.delete(args, name)
+      %{} = file -> %{args | name => Map.drop(file, ["data", :data])}
+      _ -> args
     end
   end
 

@@ -31,8 +31,9 @@ defmodule Beamgate.Service.Runtime.Schema do
   @spec of_upload(pos_integer()) :: map()
   def of_upload(max_bytes) do
     text =
-      "A file of at most #{max_bytes} bytes. Call without `receipt` first: the error failed_precondition has " <>
-        "details.upload_url. PUT the bytes there, and call again with the body of that response as `receipt`."
+      "A file of at most #{max_bytes} bytes. Up to 65536 bytes, send it in Base64 as `data`. Otherwise call without " <>
+        "`data` and `receipt` first: the error failed_precondition has details.upload_url. PUT the bytes there, and " <>
+        "call again with the body of that response as `receipt`."
 
     %{description: text}
   end
