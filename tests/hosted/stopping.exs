@@ -42,10 +42,22 @@ defmodule Stopping.PacedSocket do
   def id(_socket), do: nil
 end
 
+defmodule Stopping.Handler do
+  def child_spec(_), do: %{id: __MODULE__, start: {Task, :start_link, [fn -> :ok end]}, restart: :transient}
+  def connect(%{params: params}), do: {:ok, params["ends"]}
+  def init(ends), do: {:ok, ends}
+  def handle_in({data, _}, ends), do: {:push, {:text, data}, ends}
+  def handle_info(_, ends), do: {:ok, ends}
+  def handle_shutdown("itself"), do: {:stop, :normal, {4001, "resume"}, [{:text, "cursor 42"}], "by itself"}
+  def handle_shutdown("later"), do: {:push, {:text, "cursor 43"}, "after its push"}
+  def terminate(reason, ends), do: IO.puts("the handler ends #{ends} with #{inspect(reason)}")
+end
+
 defmodule Stopping.Endpoint do
   use Phoenix.Endpoint, otp_app: :stopping
 
   socket("/live", Stopping.Socket, websocket: true, longpoll: true)
+  socket("/handler", Stopping.Handler)
   socket("/paced", Stopping.PacedSocket, drainer: [batch_size: 8, batch_interval: 1000])
 
   plug(:events)

@@ -32,7 +32,7 @@ test_app() {
     e2e endpoint_table pages/ application_stop run_shutdown start_and_stop code_reloader outages sessions \
         hosted_bridge lost_packets host_module phoenix_app hosted_sockets hosted_nodes moves moves_drainers \
         moves_limits moves_notice moves_shutdown presence gaps presence_options manual mix_test exposed_project \
-        phoenix_guide phoenix_functions files spans
+        phoenix_guide phoenix_functions files spans copied_rules
 }
 
 # It needs PHOENIX=main, so it is not among all_parts.

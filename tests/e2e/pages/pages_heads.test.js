@@ -5,6 +5,7 @@ const { once } = require("node:events");
 const http2 = require("node:http2");
 const { after, before, it } = require("node:test");
 const { Certs } = require("../certs");
+const { eventually } = require("../harness");
 const { COWBOY, startGateway, startNode, startRun } = require("../support/pages_rig");
 const { ask } = require("../../hosted/table/page_rows");
 
@@ -77,11 +78,20 @@ const many = (count) => Object.fromEntries(Array.from({ length: count }, (_, i) 
 const long = (bytes) => ({ "x-long": "x".repeat(bytes) });
 
 it("a client gets the limits that the endpoint has for its version of HTTP", BANDIT, async () => {
-  for (const headers of [cookies(3), cookies(13), long(11000), long(40000), many(60)])
+  for (const headers of [cookies(10), cookies(13), long(33000), long(40000), many(60)])
     assert.deepEqual([await byHttp2(headers), await byHttp1(headers)], [200, 431]);
-  assert.deepEqual([await byHttp1(long(9990)), await byHttp1(long(9991))], [200, 431]);
+  assert.equal(await byHttp1({ cookie: "x".repeat(10100) }), 200);
+  assert.deepEqual([await byHttp1(long(32758)), await byHttp1(long(32759))], [200, 431]);
   assert.equal(await byHttp2(cookies(24)), 431);
   assert.equal((await ask(port, `/status/200?${"x".repeat(9980)}`)).status, 414);
+});
+
+it("a route is counted by its method, unless a client has invented that (U-2700)", BANDIT, async () => {
+  await eventually(async () => {
+    for (const method of ["QUERY", "INVENTED"]) await ask(port, "/routed", { method });
+    const names = JSON.parse((await gateway.admin("/routes.json")).body).rows.map((row) => row.name);
+    return names.includes("QUERY /routed") && names.includes("* /routed");
+  }, "both routes are counted");
 });
 
 it("a client gets the limits of its scheme", BANDIT, async () => {
@@ -89,11 +99,11 @@ it("a client gets the limits of its scheme", BANDIT, async () => {
   const certs = new Certs(run);
   const { crt, key } = certs.leaf("own", certs.authority());
   await node.run(`https = [ip: {127, 0, 0, 1}, port: 0, certfile: "${crt}", keyfile: "${key}"]
-    https = [https: https ++ [http_1_options: [max_header_length: 30_000]]]
+    https = [https: https ++ [http_1_options: [max_header_length: 50_000]]]
     Application.stop(:table)
     Application.put_env(:table, Pages.Endpoint, https ++ Application.get_env(:table, Pages.Endpoint))
     Application.start(:table)`);
   await gateway.waitLine(/ready for pages/, 0, from);
-  const by = (scheme) => byHttp1({ ...long(28000), "X-Forwarded-Proto": scheme }, { localAddress: "127.0.0.3" });
+  const by = (scheme) => byHttp1({ ...long(48000), "X-Forwarded-Proto": scheme }, { localAddress: "127.0.0.3" });
   assert.deepEqual([await by("https"), await by("http")], [200, 431]);
 });

@@ -46,19 +46,31 @@ async function start(name, wrap, ready) {
   return Object.assign(app, { port });
 }
 
-// Stops the application while a page and a channel are open on that port, and returns what they have heard.
+async function openHandler(port, ends) {
+  const conn = await Conn.open({ port }, `ends=${ends}`, { path: "/handler/websocket" });
+  conn.send("open");
+  assert.equal(await conn.recv(), "open");
+  return conn;
+}
+
+// Stops the application while a page, a channel and two handlers are open on that port. Returns what they have heard.
 async function stop(app, port) {
   const conn = await (await Conn.open({ port }, "vsn=2.0.0", { path: "/live/websocket" })).join("room:1");
+  const [itself, later] = [await openHandler(port, "itself"), await openHandler(port, "later")];
   const response = await begin(port, "/events").end().answered;
   app.process.kill("SIGTERM");
   const pieces = await within(atLast(30000), response.toArray(), "the page's end");
   await app.waitLine(/the application has stopped/);
   assert.equal((await app.exited).code, 0, app.log());
   const channel = /channel ends with (.*)/.exec(app.log(Infinity))?.[1];
-  return { page: pieces.join(""), channel, code: (await conn.closed).code };
+  const handlers = [await itself.recv(), await itself.closed, await later.recv(), (await later.closed).code];
+  const endings = app.log(Infinity).match(/(?<=the handler ends ).*/g)?.sort();
+  return { page: pieces.join(""), channel, code: (await conn.closed).code, handlers, endings };
 }
 
-const AS_ALONE = { page: "data: hello\n\ndata: goodbye\n\n", channel: "{:shutdown, :draining}", code: 1012 };
+const AS_ALONE = { page: "data: hello\n\ndata: goodbye\n\n", channel: "{:shutdown, :draining}", code: 1012,
+  handlers: ["cursor 42", { code: 4001, reason: "resume" }, "cursor 43", 1012],
+  endings: ["after its push with :shutdown", "by itself with :normal"] };
 
 // The same while two streams of functions run, which must not hold up the stop. Returns their errors.
 async function stopWithStreams(app, gateway) {
@@ -93,10 +105,10 @@ async function endsWithItsTerminal(name, command, ready) {
   }
 }
 
-describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
+describe("a page, a channel and handle_shutdown/1 hear of the stop", { concurrency: 2 }, () => {
   it("on the own port", OWN_PORT, async () => {
     const app = await start("alone", (words) => words, STARTED);
-    assert.deepEqual(await stop(app, app.port), AS_ALONE);
+    assert.deepEqual(await stop(app, app.port), { ...AS_ALONE, handlers: [...AS_ALONE.handlers.slice(0, 3), 1000] });
   });
 
   it("behind a separate gateway, where a function's stream has only its own time (U-3000)", async () => {

@@ -142,7 +142,7 @@ defmodule Bandit.Adapter do
     {{:http_request, method, target, version}, state} =
       packet(state, :http_bin, limits[:max_request_line_length] || 10_000, 414)
 
-    {headers, state} = read_headers(state, limits[:max_header_length] || 10_000, [])
+    {headers, state} = read_headers(state, limits[:max_header_length] || 32_768, [])
     if length(headers) > (limits[:max_header_count] || 50), do: throw({:refuse, 431})
     header = &List.first(for({^&1, value} <- headers, do: value))
     [path | query] = with({:abs_path, path} <- target, do: path) |> to_string() |> String.split("?", parts: 2)

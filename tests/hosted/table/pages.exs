@@ -17,6 +17,9 @@ defmodule Pages.Routes do
   def call(%{path_info: ["task"]} = conn), do: send_resp(conn, 200, Task.await(Task.async(fn -> peer(conn) end)))
   def call(%{path_info: ["too_large"]} = conn), do: send_resp(conn, 413, "too large")
 
+  def call(%{path_info: ["routed"]} = conn),
+    do: conn |> put_private(:plug_route, {"/routed", nil}) |> send_resp(200, "")
+
   def call(%{path_info: ["audit", name]} = conn) do
     Task.start(fn -> wait(name) && note(name, peer(conn)) end)
     send_resp(conn, 200, "at once")
