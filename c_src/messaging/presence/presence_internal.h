@@ -101,8 +101,6 @@ void room_leave(struct room *r, struct member *m);
 void room_changed(struct room *r, struct presence *p, bool joined);
 /* There is an application to ask: those who were shown without its answer are told again. */
 void room_enrich(struct room *r);
-/* Another gateway has become known: its clients, who were taken for a node's, are told again with their metas. */
-void room_gateway_came(struct room *r);
 /* What they were told may no longer be right: everybody is told anew who is there. */
 void room_renew(struct room *r);
 

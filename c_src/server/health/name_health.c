@@ -20,6 +20,18 @@ static bool is_missing(const struct server *s, struct slice name)
     return has_node;
 }
 
+void check_presences(const struct server *s, struct health *h)
+{
+    for (uint32_t i = 0; s->presences && i < s->config->presence_count; i++) {
+        const char *module = s->config->presence[i].module;
+        if (presences_lack_module(s->presences, i))
+            health_warning(h, slice_str(module),
+                           "No connected node runs the Presence module `%s`, so clients see nobody new. Start it, or "
+                           "set presence[].fetch to false if your nodes have no such module.",
+                           module);
+    }
+}
+
 void check_pubsubs(const struct server *s, struct health *h)
 {
     const struct pubsub_settings *set = &s->config->pubsub;

@@ -7,6 +7,8 @@
 
 /* Reports each of pubsub.names that none of the connected nodes runs. */
 void check_pubsubs(const struct server *s, struct health *h);
+/* Reports each Presence module whose fetch/2 no connected node can answer. */
+void check_presences(const struct server *s, struct health *h);
 /* Reports each pattern of mcp.functions that fits no function. */
 void check_mcp_patterns(const struct server *s, struct health *h);
 /* Reports that no source of discovery answers, although a pattern or a nodes function needs one. */

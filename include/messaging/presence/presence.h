@@ -26,6 +26,8 @@ struct presences_options {
 
 /* All is borrowed. To be made before the loop turns, so that it hears of all nodes and channels. NULL: e says why. */
 struct presences *presences_new(const struct presences_options *o, struct err *e) MUST_CHECK;
+/* Returns whether settings[index] has `fetch` on, while no connected node is known to run its module. */
+bool presences_lack_module(const struct presences *ps, uint32_t index);
 /* This node leaves: on all others its clients leave at once (T-058), and nobody is told anything more. The PubSub may go
  * after this. NULL is allowed, here and below. */
 void presences_goodbye(struct presences *ps);

@@ -304,7 +304,7 @@ describe("presence", () => {
     await track("private:2", "invisible", '%{ip: "10.1.2.4"}');
     await enter("invisible", "private:2");
     const bob = await enter("bob", "private:2");
-    await shows(bob, { ann: OWN, nina: [{}] });
+    await shows(bob, { ann: [{}], nina: [{}] });
     await svc.run(":persistent_term.put(:fetch_fails, false)");
     const all = { ann: OWN, bob: OWN, nina: [{ device: "phone" }] };
     for (const client of [ann, bob])

@@ -26,7 +26,7 @@ before(async () => {
   svc = await run.beam("svc");
   const club = '    channels:\n      - {topic: "club:*", event: api}\n';
   const text = config().replace("event: api", "event: api\n        broadcasts: true").replace("    channels:\n", club).replace("\nservices:", `${TOKENS}$&`);
-  const presence = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"]}]';
+  const presence = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], fetch: false}]';
   gateway = await run.gateway(`${text}admin: {port: ${admin}}\n${presence}\n`);
   context = await (await launchBrowser()).newContext();
   context.setDefaultTimeout(atLast(15000));

@@ -19,7 +19,7 @@ const SOCKET = `  - path: /toon
       - {topic: "club:*", event: api}
       - {topic: "chat:*", event: chat, relay: {group: "{topic_rest}", create: public}}
 `;
-const PRESENCE = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"]}]\n';
+const PRESENCE = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"], fetch: false}]\n';
 const MCP = `mcp: {path: /mcp, socket: /socket, functions: ["toon/*"], text: toon}
 limits: {connects_per_s_per_address: 10000}\n`;
 let run, svc, gateway, toon;

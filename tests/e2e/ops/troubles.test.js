@@ -275,16 +275,21 @@ push: {token: right, snapshot_file: ${run.dir}/${name}.pushes}\n`;
     await Promise.all(torn.map((gateway) => gateway.stop()));
   });
 
-  it("a typo in pubsub.names, and one in mcp.functions", async () => {
+  it("a typo in pubsub.names, one in mcp.functions, and a Presence module that no node runs", async () => {
     const typos = await startBoth("typos", () => `listen: {port: @PORT@}
 sockets: [{path: /socket, channels: [{topic: "api:*", event: api, in_order: false}]}]
 services:\n${service("shop")}
 pubsub: {names: [Shop.PubSub, Shop.PubSbu]}
+presence:
+  - {module: Shop.Absent, pubsub: Shop.PubSub, topics: ["api:a"]}
+  - {module: Shop.Plain, pubsub: Shop.PubSub, topics: ["api:b"], fetch: false}
 mcp: {path: /mcp, functions: ["shop/pl*", "shpo/*"]}\n`);
     await a.run(`:pg.join(Phoenix.PubSub, Shop.PubSub.Adapter, Process.whereis(:init))`);
-    const found = async (gateway) => (await findingsOf(gateway)).filter((text) => /^(pubsub|mcp_pattern)/.test(text));
+    const isOfName = (text) => /^(pubsub|mcp_pattern|presence)/.test(text);
+    const found = async (gateway) => (await findingsOf(gateway)).filter(isOfName);
     await Promise.all(typos.map((gateway) => eventually(async () => {
-      assert.deepEqual((await found(gateway)).map((text) => text.split("`")[1]).sort(), ["Shop.PubSbu", "shpo/*"]);
+      const names = (await found(gateway)).map((text) => text.split("`")[1]);
+      assert.deepEqual(names.sort(), ["Shop.Absent", "Shop.PubSbu", "shpo/*"]);
       return true;
     }, "only the typos are found")));
     await Promise.all(typos.map((gateway) => gateway.stop()));

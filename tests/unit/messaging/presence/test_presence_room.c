@@ -322,25 +322,44 @@ static void after_a_node_that_hangs_the_next_is_asked(void **state)
     assert_int_equal(first->plain, 0);
 }
 
-/* T-8700: its presences may come through a third gateway before it is known itself. */
-static void the_metas_of_a_gateway_are_shown_once_it_is_known(void **state)
+static void set_module(bool is_running)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        w.nodes[i].answered = true;
+        w.nodes[i].has_module = is_running;
+    }
+}
+
+/* T-8700 */
+static void nobody_new_is_shown_while_no_node_can_be_asked(void **state)
 {
     (void)state;
-    struct buf meta = {0}, pid = {0};
-    w.nodes[0].has_module = w.nodes[1].has_module = false;
-    w.nodes[0].answered = w.nodes[1].answered = true;
-    term_put_pid(&pid, &(struct term_pid){SLICE_LIT("b@h"), 1, 1, 1});
-    struct slice tracked = term_of(&meta, "%{phx_ref: \"r\", user: 1}");
-    assert_non_null(presence_replica_join(w.shard.replica, buf_slice(&pid), TOPIC, SLICE_LIT("0"), tracked));
+    set_module(false);
+    const struct client *c = enter(0);
+    come_or_go(0);
+    settle();
+    assert_int_equal(c->states, 1);
+    assert_int_equal(c->sees[0], 0);
+    set_module(true);
+    settle();
+    sees_everybody(c);
+    assert_int_equal(c->plain, 0);
+}
+
+/* T-8700: a node that brings the module may change the number of shards, so that all presences are new. */
+static void nobody_is_shown_when_the_first_node_fails_at_once(void **state)
+{
+    (void)state;
     const struct client *c = enter(0);
     settle();
-    assert_int_equal(c->plain, 1);
-    w.nodes[1].is_gateway = true;
-    room_gateway_came(room_find(&w.tracker, TOPIC));
-    settle();
-    assert_int_equal(c->whole, 1);
-    buf_fini(&meta);
-    buf_fini(&pid);
+    come_or_go(0);
+    room_renew(room_find(&w.tracker, TOPIC));
+    room_enrich(room_find(&w.tracker, TOPIC));
+    turns(9);
+    answer(CALL_NODEDOWN);
+    turns(9);
+    assert_int_equal(c->states, 2);
+    assert_int_equal(c->sees[0], 0);
 }
 
 static void something_happens(unsigned *seed)
@@ -393,7 +412,8 @@ int main(void)
         T(those_who_enter_together_share_one_state),
         T(a_client_that_leaves_during_a_fetch_costs_the_next_nothing),
         T(after_a_node_that_hangs_the_next_is_asked),
-        T(the_metas_of_a_gateway_are_shown_once_it_is_known),
+        T(nobody_new_is_shown_while_no_node_can_be_asked),
+        T(nobody_is_shown_when_the_first_node_fails_at_once),
         T(whatever_happens_all_see_the_same_in_the_end),
     };
     return cmocka_run_group_tests_name("presence rooms", tests, NULL, NULL);
