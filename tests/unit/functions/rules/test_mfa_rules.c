@@ -23,30 +23,10 @@ static void dangerous_modules_are_never_allowed(void **state)
 static void modules_that_could_take_over_a_node_must_be_listed(void **state)
 {
     (void)state;
-    static const char *const modules[] = {"Elixir.Code",
-                                          "Elixir.File",
-                                          "Elixir.System",
-                                          "Elixir.Node",
-                                          "Elixir.IO",
-                                          "Elixir.Application",
-                                          "Elixir.EEx",
-                                          "Elixir.GenServer",
-                                          "Elixir.Supervisor",
-                                          "Elixir.Process",
-                                          "Elixir.Port",
-                                          "Elixir.Kernel",
-                                          "ets",
-                                          "application",
-                                          "persistent_term",
-                                          "logger",
-                                          "gen_server",
-                                          "supervisor",
-                                          "process",
-                                          "erpc",
-                                          "erl_eval",
-                                          "prim_file",
-                                          "init",
-                                          "gen_tcp"};
+    static const char *const modules[] = {
+        "Elixir.Code", "Elixir.File", "Elixir.System", "Elixir.Node", "Elixir.IO", "Elixir.Application", "Elixir.EEx",
+        "Elixir.GenServer", "Elixir.Supervisor", "Elixir.Process", "Elixir.Port", "Elixir.Kernel", "ets", "application",
+        "persistent_term", "logger", "gen_server", "supervisor", "process", "erpc", "erl_eval", "prim_file", "init", "gen_tcp"};
     for (size_t i = 0; i < ARRAY_SIZE(modules); i++) {
         const struct mfa_rule rule = {slice_str(modules[i]), SLICE_LIT("f")};
         const struct mfa_rules rules = {true, &rule, 1}, open = {.restricted = false};
