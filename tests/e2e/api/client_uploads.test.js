@@ -167,7 +167,7 @@ it("names the origin that a PUT cannot reach", async (t) => {
   assert.equal((await site.attach()).error.message, `the upload's connection to ${site.url} has failed`);
 });
 
-it("sends a small file inside its call, and by a PUT if those bytes are refused", async (t) => {
+it("sends a small file inside its call, and by a PUT if those bytes are refused (F-5819)", async (t) => {
   const site = await Site.start(t);
   const [file, progress] = [{ name: "a.txt", type: "", size: 2 }, []];
   const { data } = await site.attach({ file: small() }, { onProgress: (...bytes) => progress.push(bytes) });
