@@ -71,7 +71,7 @@ struct send {
     struct list node;
     handle_t client;
     size_t at;                /* as far as its body has been taken */
-    size_t kept;              /* of a body that came from another gateway, which counts here, too */
+    struct slice rest;        /* a copy of what was left of its body, which outlasts the connection (W-015) */
     struct poll_number first; /* of its messages */
     uint32_t count;           /* of those that have been taken or skipped */
     bool lines;
@@ -156,7 +156,7 @@ static void keep_bytes(struct poller *s, size_t more)
 static void send_end(struct poller *s, struct send *send, unsigned status)
 {
     list_remove(&send->node);
-    keep_bytes(s, 0 - send->kept);
+    keep_bytes(s, 0 - (sizeof(*send) + send->rest.len));
     answer_status(s, send->client, status, send->first);
     free(send);
 }
@@ -632,12 +632,6 @@ static unsigned taken_status(const struct poller *s)
     return s->t.state == TRANSPORT_OPEN ? 200 : 410;
 }
 
-/* Empty when the client has gone. */
-static struct slice body_of(const struct poller *s, handle_t client)
-{
-    return poll_is_far(client) ? poll_far_body(s->all->forwards, client) : http_exchange_body(http_of(s), client);
-}
-
 static void on_sends_timer(struct timer *t)
 {
     struct sends *sends = container_of(t, struct sends, timer);
@@ -645,7 +639,7 @@ static void on_sends_timer(struct timer *t)
     struct send *send = container_of(sends->waiting.next, struct send, node);
     uint64_t wait_us;
     s->throttle.let_go_us = timers_of(s)->now_us;
-    if (take_messages(s, body_of(s, send->client), send, &wait_us))
+    if (take_messages(s, send->rest, send, &wait_us))
         send_end(s, send, taken_status(s));
     if (list_empty(&sends->waiting))
         end_sends(s);
@@ -667,11 +661,11 @@ static struct sends *sends_new(struct poller *s, uint64_t wait_us)
 
 /* The request that is being worked on waits until the rest of its messages can be taken; client: from another gateway,
  * or HANDLE_NONE for one that is here. False without memory, or beyond the client's share of it. */
-static bool send_waits(struct poller *s, const struct send *begun, handle_t client, uint64_t wait_us)
+static bool send_waits(struct poller *s, struct slice body, const struct send *begun, handle_t client, uint64_t wait_us)
 {
-    size_t kept = client == HANDLE_NONE ? 0 : poll_far_body(s->all->forwards, client).len;
-    bool fits = !kept || asker_fits(asker_of(s), &s->t.shared->bufs.kept, kept);
-    struct send *send = fits ? malloc(sizeof(*send)) : NULL;
+    const struct slice rest = slice_make(body.ptr + begun->at, body.len - begun->at);
+    const size_t kept = sizeof(*begun) + rest.len;
+    struct send *send = asker_fits(asker_of(s), &s->t.shared->bufs.kept, kept) ? malloc(kept) : NULL;
     if (!send)
         return false;
     if (!s->sends)
@@ -680,14 +674,15 @@ static bool send_waits(struct poller *s, const struct send *begun, handle_t clie
         free(send);
         return false;
     }
+    char *text = (char *)(send + 1);
     *send = *begun;
     send->client = client;
-    send->kept = kept;
+    send->at = 0;
+    send->rest = slice_keep(&text, rest);
     keep_bytes(s, kept);
     if (client == HANDLE_NONE) {
-        send->client =
-            http_exchange_open(http_of(s), NULL, NULL, 0); /* a body that is gone is empty when its turn comes */
-        http_exchange_park(http_of(s), send->client, HTTP_PARK_WITH_BODY);
+        send->client = http_exchange_open(http_of(s), NULL, NULL, 0);
+        http_exchange_park(http_of(s), send->client, HTTP_PARK_COUNTED);
     }
     list_append(&s->sends->waiting, &send->node);
     return true;
@@ -702,7 +697,7 @@ static unsigned take_send(struct poller *s, struct slice body, const struct poll
         return 410;
     if (!s->sends && take_messages(s, body, &send, &wait_us))
         return taken_status(s);
-    if (send_waits(s, &send, client, wait_us))
+    if (send_waits(s, body, &send, client, wait_us))
         return 0;
     transport_close(&s->t, CLOSE_TRY_LATER);
     return 410;

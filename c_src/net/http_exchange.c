@@ -91,12 +91,6 @@ const struct client_source *http_exchange_source(const struct http_server *s, ha
     return x ? x->from : NULL;
 }
 
-struct slice http_exchange_body(const struct http_server *s, handle_t exchange)
-{
-    const struct http_exchange *x = find(s, exchange);
-    return x ? buf_slice(&x->body) : SLICE_NONE;
-}
-
 /* Moves the body's data to the front of the input, and returns its size. *used is what it took of the input. */
 static size_t decode_input(struct http_exchange *x, size_t *used)
 {

@@ -70,8 +70,6 @@ void http_exchange_drop(struct http_server *s, handle_t exchange);
 
 /* Returns where the client comes from, or NULL after gone() or the end of the response. */
 const struct client_source *http_exchange_source(const struct http_server *s, handle_t exchange);
-/* Returns the body that was read for request(), or an empty slice after gone() or the end of the response. */
-struct slice http_exchange_body(const struct http_server *s, handle_t exchange);
 /* Takes all of a proxied request's body that has arrived, without its framing. *piece may be empty, and is valid until
  * the next read of any exchange. Returns true if the body has ended; otherwise readable() follows when there is more.
  */

@@ -5,6 +5,7 @@
 #include "edge_harness.h"
 
 #include "codec/http_head.h"
+#include "edge/topics.h"
 #include "system/tcp_bytes.h"
 #include "test_certs.h"
 
@@ -443,6 +444,77 @@ static void a_reply_that_cannot_be_written_discards_no_input(void **state)
     rig_stop(&rig);
 }
 
+/* What the gateway writes to clients that have left, before it has read all their messages (W-015). */
+enum last_output { OUTPUT_BROADCASTS, OUTPUT_PONG, OUTPUT_REMAINDER, LAST_OUTPUTS };
+
+static void broadcast_bytes(size_t bytes)
+{
+    static char payload[1024 * 1024];
+    memset(payload, '1', bytes);
+    (void)topics_broadcast(edge_topics(rig.edge), SLICE_LIT("room:a"), SLICE_LIT("msg"), slice_make(payload, bytes),
+                           false);
+}
+
+/* Broadcasts until the kernel takes no more for the clients, so that the gateway holds the rest of a write. */
+static void fill_queues(void)
+{
+    while (rig.metrics.value[METRIC_CLIENT_BUFFERED_BYTES] < 512 * 1024) {
+        broadcast_bytes(60000);
+        forget_last_events();
+    }
+}
+
+static int open_member(bool compresses)
+{
+    const int fd = open_socket_by_proxy(
+        compresses ? GET_WS("?" V2, HOST UPGRADE "Sec-WebSocket-Extensions: permessage-deflate\r\n")
+                   : GET_WS("?" V2, HOST UPGRADE));
+    join_as(&rig, fd, "room:a", "1", OK_REPLY);
+    return fd;
+}
+
+static void leave_with_messages(enum last_output output, bool resets, bool compresses)
+{
+    enum { BEATS = 200 }; /* more than are read in one turn */
+    uint8_t frames[BEATS * 64];
+    int fds[CROWD];
+    size_t len = output == OUTPUT_PONG ? frame_make(frames, 0x89, "", 0) : 0;
+    for (int i = 0; i < BEATS; i++)
+        len += frame_make(frames + len, 0x81, BEAT, strlen(BEAT));
+    prepare();
+    rig.channels[0].broadcasts = true;
+    rig.socket.compress = compresses;
+    rig_start(&rig);
+    for (int i = 0; i < CROWD; i++)
+        fds[i] = open_member(compresses);
+    if (output == OUTPUT_REMAINDER)
+        fill_queues();
+    forget_last_events();
+    const uint64_t before = taken_in();
+    for (int i = 0; i < CROWD; i++)
+        deliver(fds[i], frames, len);
+    forget_last_events(); /* Most of them now wait, and are not watched. */
+    for (int i = 0; i < CROWD; i++)
+        resets ? reset(fds[i]) : (void)close(fds[i]);
+    while (edge_connections(rig.edge)) {
+        if (output != OUTPUT_PONG)
+            broadcast_bytes(1);
+        rig_turn(&rig);
+    }
+    if (taken_in() - before != CROWD * BEATS)
+        fail_msg("output %d, resets %d, compresses %d: %d of %d messages were taken", output, resets, compresses,
+                 (int)(taken_in() - before), CROWD * BEATS);
+    rig_stop(&rig);
+}
+
+static void no_write_to_a_client_that_has_left_discards_its_input(void **state)
+{
+    (void)state;
+    for (enum last_output output = 0; output < LAST_OUTPUTS; output++)
+        for (int way = 0; way < (output == OUTPUT_REMAINDER ? 2 : 4); way++)
+            leave_with_messages(output, way % 2, way / 2);
+}
+
 static void a_request_that_came_before_a_reset_is_served(void **state)
 {
     int fds[CROWD];
@@ -677,6 +749,7 @@ int main(void)
         cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
         cmocka_unit_test(what_a_client_has_sent_before_its_reset_is_served),
         cmocka_unit_test(a_reply_that_cannot_be_written_discards_no_input),
+        cmocka_unit_test(no_write_to_a_client_that_has_left_discards_its_input),
         cmocka_unit_test(a_request_that_came_before_a_reset_is_served),
         cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_message),
         cmocka_unit_test(a_stop_answers_what_waits_before_it_closes),
