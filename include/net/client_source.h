@@ -39,7 +39,8 @@ void client_source_set(struct client_source *from, const struct ip_address *addr
 bool client_source_believe(struct client_source *from, const struct ip_address *address);
 /* Where from->address is one of the trusted proxies': takes the client's address from the header of that name, the
  * rightmost that is not trusted, and from X-Forwarded-Proto whether it speaks TLS. The header Forwarded is read as
- * RFC 7239 says, and its proto goes first. No other header counts, because proxies pass on those that they do not set. */
+ * RFC 7239 says, and its proto goes first. No other header counts, because proxies pass on those that they do not set.
+ * If all addresses are trusted, the client is the nearest one that is not loopback (N-8704). */
 void client_source_forwarded(struct client_source *from, const struct http_head *h, const char *header,
                              const struct ip_range *trusted, uint32_t count);
 /* Returns a hash of the client's IPv4 address or IPv6 network, which is the same in all workers. */

@@ -79,7 +79,6 @@ static void the_rightmost_address_that_is_no_proxy_is_the_client(void **state)
         {"10.0.0.1", "x-forwarded-for:203.0.113.7" END, "203.0.113.7"},
         {"10.0.0.1", XFF "203.0.113.7" END "Via: x" END XFF "10.1.1.1" END, "203.0.113.7"},
         {"10.0.0.1", XFF "198.51.100.1" END XFF "203.0.113.7" END, "203.0.113.7"},
-        {"10.0.0.1", XFF "10.1.1.1, 10.2.2.2" END, "10.1.1.1"}, /* nothing but proxies: the first of them */
         {"10.0.0.1", XFF "2001:db8::7" END, "2001:db8::7"},
         {"10.0.0.1", XFF "[2001:db8::7]:4711" END, "2001:db8::7"},
         {"10.0.0.1", XFF "[2001:db8::7]" END, "2001:db8::7"},
@@ -94,6 +93,11 @@ static void the_rightmost_address_that_is_no_proxy_is_the_client(void **state)
         {"127.0.0.1", XFF "127.0.0.1, 10.1.1.1" END, "10.1.1.1"},
         {"10.0.0.1", XFF "203.0.113.7, 127.0.0.1" END, "203.0.113.7"},
         {"127.0.0.1", XFF "127.0.0.2" END, "127.0.0.2"},
+        /* Nor can a host of a trusted range choose another address of that range. */
+        {"10.0.0.1", XFF "10.0.5.5" END, "10.0.0.1"},
+        {"10.0.0.1", XFF "10.0.5.5, 10.2.2.2" END, "10.0.0.1"},
+        {"10.0.0.1", XFF "2001:db8:ffff::5" END, "10.0.0.1"},
+        {"127.0.0.1", XFF "10.0.5.5, 10.2.2.2" END, "10.2.2.2"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         const struct client_source from = after(cases[i].peer, cases[i].headers);
@@ -119,7 +123,7 @@ static void what_is_no_address_ends_the_search(void **state)
         char headers[256];
         snprintf(headers, sizeof(headers), XFF "198.51.100.1, %s, 10.7.7.7" END, bad[i]);
         const struct client_source from = after("10.0.0.1", headers);
-        if (strcmp(from.text, "10.7.7.7") != 0)
+        if (strcmp(from.text, "10.0.0.1") != 0)
             fail_msg("%s gives %s", bad[i], from.text);
     }
 }
