@@ -23,14 +23,20 @@ void process_prepare(void)
     tls_memory_start();
 }
 
-bool process_signal_repeats(void)
+static uint64_t first_signal_us; /* 0: none has come */
+
+enum stop_signal process_note_stop_signal(void)
 {
     enum { REPEAT_US = 1000000 };
-    static uint64_t first_us;
-    uint64_t now = clock_now_us();
-    bool repeats = first_us && now - first_us < REPEAT_US;
-    first_us = first_us ? first_us : now;
-    return repeats;
+    if (first_signal_us)
+        return clock_now_us() - first_signal_us < REPEAT_US ? STOP_SIGNAL_REPEATED : STOP_SIGNAL_SECOND;
+    first_signal_us = clock_now_us();
+    return STOP_SIGNAL_FIRST;
+}
+
+void process_forget_stop_signals(void)
+{
+    first_signal_us = 0;
 }
 
 static void idle_thread(void *unused)

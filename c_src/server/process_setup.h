@@ -10,8 +10,16 @@ void process_prepare(void);
 /* Under a limit on address space, starts libuv's pool of threads, which would abort the process if it found no room
  * later. Returns BG_OK, or BG_ESYS with a text. */
 int process_start_threads(struct err *e) MUST_CHECK;
-/* Notes a SIGTERM or SIGINT. Returns true if it only repeats the first one, within a second: a start script passes on
- * the signal that a platform sends to all processes. */
-bool process_signal_repeats(void);
+
+enum stop_signal {
+    STOP_SIGNAL_FIRST,    /* It asks for a drain, which `ctl drain` may have begun already. */
+    STOP_SIGNAL_REPEATED, /* within a second, as a start script passes on what a platform sends to all processes */
+    STOP_SIGNAL_SECOND    /* It ends a drain at once. */
+};
+
+/* Notes a SIGTERM or SIGINT, and returns what it means (N-096). */
+enum stop_signal process_note_stop_signal(void);
+/* Call this when a drain is taken back. The next signal is then the first again. */
+void process_forget_stop_signals(void);
 
 #endif

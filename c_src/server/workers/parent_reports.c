@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "../process_setup.h"
 #include "ops/admin/exposition.h"
 #include "ops/admin/metrics_sum.h"
 #include "ops/facts/usage.h"
@@ -168,6 +169,7 @@ static int stay(void *ctx, struct err *e)
         return err_set(e, BG_EINVAL, 0, "too late: clients are being closed already");
     p->board->stopping = false;
     p->exit_code = 0;
+    process_forget_stop_signals();
     children_send(p, WORKER_STAY);
     return BG_OK;
 }

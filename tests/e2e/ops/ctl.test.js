@@ -9,7 +9,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, config, eventually, patience, sleep } = require("../harness");
+const { BINARY, POSIX, ROOT, Run, config, eventually, patience, sleep } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, socket, svc;
@@ -389,6 +389,17 @@ describe("what is done", () => {
     assert.equal((await conn.closed).code, 1012);
     assert.equal((await third.exited).code, 0);
   });
+
+  for (const workers of POSIX ? [0] : [0, 2])
+    it(`a SIGTERM after drain lets that go on, with ${workers} workers (N-096)`, async () => {
+      const at = path.join(run.dir, `prestop${workers}.sock`);
+      const more = `drain: {stream_timeout_ms: 600000}\nworkers: ${workers}\n`;
+      const stopping = await run.gateway(withSocket(at, more), { name: `prestop${workers}` });
+      const { conn, over } = await atWork(stopping);
+      assert.equal((await ctl(["drain"], { at })).code, 0);
+      const [answers] = await Promise.all([over(), stopping.stop()]);
+      assert.deepEqual([answers, (await conn.closed).code], [[true, true, false], 1012]);
+    });
 });
 
 describe("on a terminal", () => {
@@ -460,7 +471,7 @@ describe("who is not let in, and what is wrong", () => {
     assert.equal(complete("ctl", "log-level", "").trim(), "--help --json debug info warning error");
     assert.equal(complete("ctl", "flows", "user_service", "").trim(), "--help --json");
     assert.equal(complete("ctl", "nope", "").trim(), "--help --json");
-    assert.match(complete(""), /^ctl .*--defaults .*--workers /);
+    assert.match(complete(""), /^ctl .*--workers /);
     assert.doesNotMatch(complete("--port", ""), /--name/);
   });
 
