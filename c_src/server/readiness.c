@@ -131,6 +131,7 @@ static void on_status(struct timer *t)
     struct server *s = container_of(t, struct server, status_timer);
     char missing[REASON_MAX], text[sizeof(s->status)];
     tell_alive();
+    s->facts.misses_logouts = s->pubsub && pubsub_has_found_too_many(s->pubsub);
     bool ready = facts_ready(&s->facts, missing, sizeof(missing));
     snprintf(text, sizeof(text), "STATUS=%s%s%s", ready ? "ready" : "not ready", missing[0] ? ": " : "", missing);
     if (strcmp(text, s->status) != 0 && server_notify(text))

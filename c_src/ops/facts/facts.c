@@ -77,7 +77,7 @@ static bool can_serve(const struct facts *f)
 
 static bool is_ready(const struct facts *f)
 {
-    if (facts_stands_aside(f))
+    if (facts_stands_aside(f) || f->misses_logouts)
         return false;
     if (f->draining || f->ready)
         return !f->draining;
@@ -185,6 +185,8 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
     const char *aside = facts_stands_aside(f);
     if (aside)
         add(reason, size, "; ", slice_str(aside));
+    if (f->misses_logouts)
+        add(reason, size, "; ", SLICE_LIT("too many PubSubs to hear logouts: set pubsub.names"));
     if (!cluster_registered(f->cluster))
         add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
     if (f->is_dialling && can_serve(f))

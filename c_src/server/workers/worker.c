@@ -268,7 +268,7 @@ bool worker_gateway_ready(void *server, char *reason, size_t size)
     struct server *s = server;
     const struct worker_board *b = s->worker->board;
     bool own = server_is_ready(s, reason, size);
-    if (facts_stands_aside(&s->facts))
+    if (facts_stands_aside(&s->facts) || s->facts.misses_logouts)
         return false;
     uint32_t ready = 0;
     for (uint32_t i = 0; i <= b->count; i++)

@@ -6,14 +6,12 @@
 #define BEAMGATE_RELAY_CALLS_H
 
 #include "functions/request/request.h"
-#include "functions/services/config_puller.h"
 #include "messaging/relay/relay_groups.h"
 
 struct relay_calls;
 
-/* The functions that the settings allow. The puller is borrowed, and says when relay_msg opens. NULL without memory. */
-struct relay_calls *relay_calls_new(struct relay_groups *rg, const struct relay_groups_settings *set,
-                                    const struct config_puller *puller) MUST_CHECK;
+/* The functions that the settings allow. NULL without memory. */
+struct relay_calls *relay_calls_new(struct relay_groups *rg, const struct relay_groups_settings *set) MUST_CHECK;
 /* No request may use them any more. NULL is fine. */
 void relay_calls_free(struct relay_calls *rc);
 /* For gateway_set_native(): valid as long as rc. */

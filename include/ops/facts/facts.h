@@ -57,6 +57,7 @@ struct facts {
     bool is_dialling;         /* whether a new gateway's first round of dials still lasts (N-8950) */
     bool draining;
     bool is_cut_off; /* no way to nodes that may be sound; see server/fleet/cut_off.h */
+    bool misses_logouts; /* the nodes have more PubSubs than the gateway joins by itself (B-8701) */
 };
 
 uint64_t facts_uptime_us(const struct facts *f);

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, config, eventually } = require("../harness");
+const { Run, config, ctl, eventually } = require("../harness");
 const { Conn, Inbox } = require("../client");
 const { settled, spySocket } = require("../support/phoenix_client");
 
@@ -97,27 +97,32 @@ it("members are told of a killed gateway, not of a stopped one, and stay accepte
   assert.equal((await ann.ask("relay_msg", { message: "back" })).result.recipients_count, 1);
 });
 
-it("relay_msg is closed until the first pull has ended (R-076)", async (t) => {
-  t.after(() => svc.thaw());
-  await svc.freeze();
-  const early = await run.gateway(settings, { name: "early", wait: false });
-  await eventually(() => early.get("/ready"), "it listens");
-  const conn = await (await Conn.open(early)).join();
-  const args = { group_id: "none", message: "hi" };
-  const send = async () => (await conn.call("relay_msg", args, { service: "relay" })).push;
-  assert.equal((await send()).error, "not_ready");
-  svc.thaw();
-  await early.ready();
-  assert.equal((await send()).error, "Group not found");
-  await early.stop();
+const guard = (permission) => `%PhoenixGenApi.Structs.FunConfig{request_type: "send", service: "chat", nodes: :local,
+  mfa: {PhoenixGenApi.Relay, :handle_relay, []}, arg_types: %{"group_id" => :string, "message" => :string},
+  arg_orders: ["group_id", "message"], response_type: :sync, check_permission: ${permission}, version: "1.0.0"}`;
+
+it("handle_relay works only with a file that keeps relay_msg closed after a restart (R-076)", async () => {
+  const isFound = async (gateway) => /client_functions/.test((await ctl(gateway, "health")).out);
+  const start = async (name, functions) => {
+    const gateway = await run.gateway(`${settings}relay_groups: {client_functions: ${functions}}\n`, { name });
+    return [gateway, await enter(gateway, "ann", name)];
+  };
+  const [unset, early] = await start("unset", "[]");
+  assert.equal(await rpc(unset, "ConfigDb", "add", guard(":any_authenticated")), ":ok");
+  assert.match((await early.ask("send", { message: "hi" }, "chat")).error, /needs relay_groups\.client_functions/);
+  await eventually(() => isFound(unset), "health says what to set");
+
+  const [sound, ann] = await start("sound", "[leave_group, group_info]");
+  assert.match((await ann.ask("relay_msg", { message: "hi" })).error, /^unsupported function/);
+  assert.equal(await rpc(sound, "ConfigDb", "add", guard(":any_authenticated")), ":ok");
+  assert.equal((await ann.ask("send", { message: "hi" }, "chat")).success, true);
+  assert.equal(await isFound(sound), false);
+  await Promise.all([unset.stop(), sound.stop()]);
 });
 
 it("relay_msg is no way round a FunConfig for handle_relay (R-076)", async () => {
   const ann = await enter(one, "ann", "guarded");
-  const send = `%PhoenixGenApi.Structs.FunConfig{request_type: "send", service: "chat", nodes: :local,
-    mfa: {PhoenixGenApi.Relay, :handle_relay, []}, arg_types: %{"group_id" => :string, "message" => :string},
-    arg_orders: ["group_id", "message"], response_type: :sync, check_permission: {:role, ["speaker"]},
-    version: "1.0.0"}`;
+  const send = guard('{:role, ["speaker"]}');
   assert.equal(await rpc(one, "ConfigDb", "add", send), ":ok");
   assert.match((await ann.ask("send", { message: "hi" }, "chat")).error, /Permission denied/);
   assert.match((await ann.ask("relay_msg", { message: "hi" })).error, /^unsupported function/);
