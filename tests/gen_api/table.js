@@ -57,7 +57,7 @@ const newNode = [
     does: "1",
     config: "before_execute: {Shop.Hooks, :no_such_function}",
     differs: "A client may retry when a node that has just come up lacks the hook (E-043).",
-    beamgate: mayRetry('hook rejected: "\\"function Shop.Hooks.no_such_function/2 is undefined or private\\""'),
+    beamgate: mayRetry('hook rejected: "hook failed"'),
   },
 ];
 
@@ -121,7 +121,12 @@ const errors = [
   { name: "error_atom", does: "{:error, :not_found}" },
   { name: "error_text", does: '{:error, "no such user"}' },
   { name: "error_struct", does: "{:error, %Shop.Product{}}" },
-  { name: "error_triple", does: "{:error, :a, :b}" },
+  {
+    name: "error_triple",
+    does: "{:error, :a, :b}",
+    differs: "An error with three elements is an error like any other; the library calls it unexpected (E-193).",
+    beamgate: fails(INTERNAL),
+  },
   { name: "raises", does: 'raise "failed"' },
   { name: "exits", does: "exit(:failed)" },
   { name: "exits_normally", does: "exit(:normal)" },
@@ -169,12 +174,8 @@ const argument = (name, type, values, more) => ({
   ...more,
 });
 const wrongType = (text) => ({
-  differs: "A value of the wrong type gets a message of beamgate's; the library shows Elixir's exception (E-008).",
+  differs: "The message for a value of the wrong type has the value too (E-110).",
   beamgate: refuses(text),
-});
-const refusedType = (result) => ({
-  differs: "The types :list, :datetime and :naive_datetime work; the library refuses their FunConfig (F-061).",
-  beamgate: succeeds(result),
 });
 const UUID = "123e4567-e89b-12d3-a456-426614174000";
 const two = { params: "a, b", does: "[a, b]" };
@@ -188,9 +189,13 @@ const args = [
   argument("num", ":num", [1, -1.5, 1e21, "1", true, {}]),
   argument("boolean", ":boolean", [true, false, "true", 0]),
   argument("uuid", ":uuid", [UUID, UUID.toUpperCase(), UUID.replaceAll("-", ""), "abc", 5]),
-  argument("datetime", ":datetime", ["2026-03-01T10:00:00.5+01:00"], refusedType("~U[2026-03-01 09:00:00.5Z]")),
-  argument("naive_datetime", ":naive_datetime", ["2026-03-01T10:00:00"], refusedType("~N[2026-03-01 10:00:00]")),
-  argument("list", ":list", [[1, "a", true]], refusedType('[1, "a", true]')),
+  argument("datetime", ":datetime", ["2026-03-01T10:00:00.5+01:00"]),
+  argument("datetime_in_utc", ":datetime", ["2026-03-01T10:00:00Z"], {
+    differs: "A :datetime may be in UTC; the library refuses it (E-114).",
+    beamgate: succeeds("~U[2026-03-01 10:00:00Z]"),
+  }),
+  argument("naive_datetime", ":naive_datetime", ["2026-03-01T10:00:00"]),
+  argument("list", ":list", [[1, "a", true]]),
   argument("list_string", "[type: :list_string, max_items: 2, max_item_bytes: 2]", [
     ["a"],
     ["a", "b", "c"],
@@ -201,9 +206,9 @@ const args = [
   argument("list_is_a_number", ":list_num", [1], wrongType('invalid argument type for "v", expected :list_num, got 1')),
   argument("list_as_tuple", "{:list_num, 1}", [[1], [1, 2]]),
   argument("list_uuid", ":list_uuid", [[UUID], ["a"], [1]]),
-  argument("list_map", ":list_map", [[{ a: 1 }], [{ a: { b: 1 } }], [1]]),
+  argument("list_map", ":list_map", [[{ a: 1 }], [{ a: { b: 1 } }], [1], [{ ...Array(1001).fill(0) }]]),
   argument("map", ":map", [{}, { a: 1, b: [1, "x"] }, { a: {} }, { a: null }, { a: "x".repeat(3001) }]),
-  argument("map_is_a_list", ":map", [[]], wrongType("expected a map, got: []")),
+  argument("map_is_a_list", ":map", [[]]),
   argument("map_limit", "[type: :map, max_items: 1]", [{ a: 1 }, { a: 1, b: 2 }, { a: {} }, { a: null }, { a: [[]] }]),
   argument("map_as_keywords", "[type: :map]", [{ a: {} }, { a: null }]),
   argument("maps_with_keys", '[type: :list_map, max_items: 1, required: ["a"]]', [[{ a: 1 }], [{ b: 1 }], [{}, {}]]),
@@ -307,7 +312,10 @@ const handedOn = [
   }),
   handsOn("hook_gives_tuple_in_checked_map", "[type: :map, max_items: 5]", "%{a: [{1}]}"),
   handsOn("hook_gives_rejected_key", '[type: :map, accept: ["a"]]', "%{1 => 1}"),
-  handsOn("hook_gives_datetime", ":datetime", "~U[2026-03-01 10:00:00Z]", refusedType(true)),
+  handsOn("hook_gives_datetime", ":datetime", "~U[2026-03-01 10:00:00Z]", {
+    differs: "A hook may give a DateTime for a :datetime; the library wants a string (E-042).",
+    beamgate: succeeds(true),
+  }),
   argument("hook_adds_atom_key", ":num", [1], {
     config: 'arg_types: %{"v" => :num}, arg_orders: ["v"], before_execute: {Shop.Hooks, :put_arg, [:v, 2]}',
   }),
@@ -359,11 +367,114 @@ const hooks = [
     differs: "A before hook with an unknown return value refuses the request; the library goes on (E-042).",
     beamgate: fails('hook rejected: "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}"'),
   }),
-  after("after_hook_observes", ":observe"),
-  after("after_hook_raises", ":crash"),
-  after("after_hook_replaces", ":replace", {
-    differs: "The Response that an after hook returns is the answer, as in the library from 2.25 on (E-044).",
-    beamgate: succeeds("replaced"),
+];
+
+const SECRET = '%{name: "ann", ssn: 1}';
+const answers = (name, term, more) => after(name, `:give_instead, [${term}]`, more);
+const WITHHELD = {
+  differs: "What an after hook withholds is an internal error; the library shows the hook's value (E-8652).",
+  beamgate: fails(INTERNAL),
+};
+const afterHooks = [
+  after("after_hook_replaces", ":replace"),
+  after("after_hook_masks_an_error", ':merge_response, [%{error: "masked"}]', { does: '{:error, "secret"}' }),
+  after("after_hook_refuses", ':merge_response, [%{success: false, result: nil, error: "no", can_retry: true}]'),
+  answers("after_hook_observes", ":ok", {
+    differs: "An after hook's :ok leaves the answer as it is; the library fails the call (E-8652).",
+    beamgate: succeeds(1),
+  }),
+  answers("after_hook_returns_nil", "nil", WITHHELD),
+  answers("after_hook_returns_false", "false", WITHHELD),
+  answers("after_hook_returns_error", "{:error, :not_yours}", WITHHELD),
+  answers("after_hook_wants_no_response", "{:ok, :no_response}", {
+    differs: "A sync call always gets an answer; the library sends only the reply (E-8652).",
+    beamgate: fails(INTERNAL),
+  }),
+  after("after_hook_raises", ":crash", {
+    differs: "An after hook that crashes withholds the answer; the library sends it unchanged (E-8652).",
+    beamgate: fails(INTERNAL),
+  }),
+  after("after_hook_is_undefined", ":no_such_function", {
+    differs: "A call whose after hook is on no node does not run; the library sends its answer unchanged (E-8653).",
+    beamgate: mayRetry("Service temporarily unavailable"),
+  }),
+  {
+    name: "after_hook_of_none",
+    does: "1",
+    config: "response_type: :none, after_execute: {Shop.Hooks, :note_answer, [node()]}",
+    send: [{}, { request_type: "after_hook_has_answer" }],
+  },
+  { name: "after_hook_has_answer", does: "soon(fn -> get(:answer) != [] end); inspect(get(:answer))", send: [] },
+];
+
+const encoded = (name, does, encoder, more = {}) => ({
+  name,
+  does,
+  ...more,
+  config: [`result_encoder: {Shop.Hooks, ${encoder}}`, ...(more.config ? [more.config] : [])].join(", "),
+});
+const ENCODER_FAILS = {
+  differs: "The error of an encoder that fails names it; the library's does not (E-0441).",
+  beamgate: fails("result encoding failed"),
+};
+const encoders = [
+  encoded("encoder_masks", `{:ok, ${SECRET}}`, ":public, []"),
+  encoded("encoder_returns_ok", "{:ok, 1}", ":verdict, [{:ok, 2}]"),
+  encoded("encoder_gets_a_tuple", "{:ok, {1, 2}}", ":verdict, [3]"),
+  encoded("encoder_skips_ok", ":ok", ":public, []"),
+  encoded("encoder_skips_nil", "nil", ":public, []"),
+  encoded("encoder_skips_errors", "{:error, :no}", ":verdict, [1]"),
+  encoded("encoder_gets_a_bare_map", SECRET, ":public, []", {
+    differs: "A bare result passes the encoder too; the library sends it as it is (E-0441).",
+    beamgate: succeeds({ name: "ann" }),
+  }),
+  encoded("encoder_of_async", `{:ok, ${SECRET}}`, ":public, []", { config: "response_type: :async" }),
+  encoded("encoder_of_stream", `send_last_result(stream(info), 1); {:ok, ${SECRET}}`, ":public, []", {
+    params: "info",
+    config: "response_type: :stream, request_info: true",
+  }),
+  encoded("encoder_before_after_hook", `{:ok, ${SECRET}}`, ":public, []", {
+    config: "after_execute: {Shop.Hooks, :show}",
+  }),
+  encoded("encoder_returns_error", "{:ok, 1}", ":verdict, [{:error, :no}]", ENCODER_FAILS),
+  encoded("encoder_raises", "{:ok, 1}", ":crash, []", ENCODER_FAILS),
+  encoded("encoder_is_undefined", "{:ok, 1}", ":no_such_function, []", {
+    differs: "A call whose encoder is on no node does not run; the library runs it, and then fails (E-8653).",
+    beamgate: mayRetry("Service temporarily unavailable"),
+  }),
+];
+
+// gen_api.test.js runs this group with detail_error.
+const details = [
+  { name: "detail_of_atom", does: "{:error, :not_found}" },
+  { name: "detail_of_map", does: '{:error, %{field: "name"}}' },
+  { name: "detail_of_raise", does: 'Map.fetch!(Function.identity(%{hash: "secret"}), :email)' },
+  { name: "detail_of_exit", does: 'exit({:gone, "secret"})' },
+  { name: "detail_of_signal", does: 'Process.exit(self(), {:gone, "secret"})' },
+  { name: "detail_of_async_raise", does: 'raise "secret"', config: "response_type: :async" },
+  { name: "detail_of_timeout", does: "Process.sleep(5000)", config: "timeout: 100" },
+  { name: "detail_of_retries", does: 'raise "secret"', config: "retry: 1" },
+  {
+    name: "detail_of_stream_error",
+    params: "info",
+    does: "send_error(stream(info), :disk_full); :started",
+    config: "response_type: :stream, request_info: true",
+  },
+  {
+    name: "detail_of_struct",
+    does: "{:error, %Shop.User{}}",
+    differs: "An error shows no fields of a struct; the library shows all (E-201).",
+    beamgate: fails(`${INTERNAL}: {:error, %Shop.User{...}}`),
+  },
+  {
+    name: "detail_of_triple",
+    does: '{:error, "secret", 1}',
+    differs: "An error with three elements is an error like any other; the library calls it unexpected (E-193).",
+    beamgate: fails(INTERNAL),
+  },
+  encoded("detail_of_encoder_crash", "{:ok, 1}", ":crash, []", {
+    differs: "What an encoder has raised may hold a secret, and is not shown (E-204).",
+    beamgate: fails("result encoding failed: {:error, :rpc_exit}"),
   }),
 ];
 
@@ -374,12 +485,7 @@ const versions = [
     config: [version("1.0.0"), version("1.10.0"), version("1.9.0"), version("2.0.0", ", disabled: true")],
     send: [{}, ...["1.0.0", "1.9.0", "2.0.0", "3.0.0", "0.0.0", null].map((v) => ({ version: v }))],
   },
-  {
-    name: "two_part_versions",
-    config: [version("1.9"), version("1.10")],
-    differs: "The digits of other versions are compared as numbers; the library has no order for them (E-032).",
-    beamgate: succeeds("1.10"),
-  },
+  { name: "two_part_versions", config: [version("1.9"), version("1.10")] },
   { name: "no_version", does: "1", send: [{ version: "1.0.0" }, { version: "0.0.0" }] },
   {
     name: "prerelease",
@@ -449,8 +555,6 @@ const streamRows = [
   ),
   stream("stream_helper_ends_and_nobody_answers", "spawn(fn -> send_result(s, 1) end)", {
     config: `${STREAM}, timeout: 2500`,
-    differs: "A stream that is left without a last message times out; the library sends nothing (E-149).",
-    beamgate: streams(started, chunk(1), failure("Stream timed out")),
   }),
   stream("stream_complete", "send_result(s, 1); send_result(s, nil); send_complete(s)"),
   stream("stream_last_result", "spawn(fn -> send_result(s, 1); send_last_result(s, 2); send_result(s, 3) end)"),
@@ -462,13 +566,9 @@ const streamRows = [
   { name: "stream_returns_error", params: "_info", does: "{:error, :no}", config: STREAM },
   stream("large_stream", manyChunks(10000, '%{i: i, text: String.duplicate("x", 200)}')),
   stream("stream_of_many_structs", manyChunks(300, "%Shop.Product{name: i}")),
-  stream("stream_times_out", "send_result(s, 1)", {
-    config: `${STREAM}, timeout: 2000`,
-    differs: "A stream that times out ends with an error; the library sends nothing (E-149).",
-    beamgate: streams(started, chunk(1), failure("Stream timed out")),
-  }),
+  stream("stream_times_out", "send_result(s, 1)", { config: `${STREAM}, timeout: 2000` }),
   stream("stream_producer_crashes", `spawn(fn -> send_result(s, 1); ${UNTIL_MONITORED}; exit(:failed) end)`, {
-    differs: "A stream whose producer crashes ends with an error; the library sends nothing (E-150).",
+    differs: "A stream whose producer crashes ends with an error; the library waits for its timeout (E-150).",
     beamgate: streams(started, chunk(1), failure("Stream producer is gone")),
   }),
   stream("stream_linked_producer", "Task.start_link(fn -> Process.sleep(300); send_last_result(s, 1) end)", {
@@ -536,7 +636,11 @@ const malformed = [
   { name: "missing_fields", does: "1", send: [{ service: undefined }, { request_type: "" }, { request_id: null }] },
   { name: "empty_payload", config: [], payloads: [{}] },
   { name: "numeric_request_id", does: "1", send: [{ request_id: 7 }] },
-  argument("args_is_a_list", ":num", [], { send: [{ args: [1] }], ...wrongType("expected a map, got: [1]") }),
+  argument("args_is_a_list", ":num", [], {
+    send: [{ args: [1] }],
+    differs: "Arguments that are no object get a message of beamgate's; the library shows Elixir's exception (E-023).",
+    beamgate: refuses("expected a map, got: [1]"),
+  }),
   {
     name: "text_payload",
     config: [],
@@ -578,6 +682,9 @@ module.exports = {
   permissions,
   hooks,
   "what a before hook hands on": handedOn,
+  "after hooks": afterHooks,
+  encoders,
+  detail_error: details,
   versions,
   "async and none": later,
   streams: streamRows,

@@ -339,8 +339,9 @@ static const struct answer nodes_answers[] = {
     {5, CALL_EXIT, ":boom", false},             {5, CALL_NODEDOWN, NULL, false},
 };
 
-/* A node that has just come up is asked whether it has the module. */
+/* A node that has just come up is asked whether it has the module, and any node for the exports of a hook's. */
 static const struct answer module_answers[] = {
+    {30, CALL_RETURN, "[{:public, 2}, {:after, 3}]", true},
     {30, CALL_RETURN, "{:module, M}", true}, {10, CALL_RETURN, "{:error, :nofile}", false},
     {2, CALL_RETURN, ":what", false},        {2, CALL_EXIT, ":boom", false},
     {2, CALL_TIMEOUT, NULL, false},          {2, CALL_NODEDOWN, NULL, false},
@@ -362,7 +363,8 @@ static const struct answer before_answers[] = {
 
 #define A_RESPONSE "%{__struct__: PhoenixGenApi.Structs.Response, "
 static const struct answer after_answers[] = {
-    {50, CALL_RETURN, ":ok", false},
+    {50, CALL_RETURN, ":ok", true},
+    {5, CALL_RETURN, "nil", false},
     {10, CALL_EXIT, "\"PAD\"", false},
     {10, CALL_NODEDOWN, NULL, false},
     {15, CALL_RETURN, A_RESPONSE "success: true, result: %u}", true},

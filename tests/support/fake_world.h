@@ -52,6 +52,7 @@ struct fake_world {
     int streams;         /* open now */
     uint32_t pids;       /* streams opened so far: stream_pid_1, ... */
     bool tells_specs;    /* whether the test plays the nodes' answers about @specs; see fake_is_about_specs() */
+    bool tells_exports;  /* the same for their answers about modules; otherwise they cannot be asked */
     bool no_streams;
     bool gone;        /* the client has left: push_begin gives NULL */
     struct buf push;
@@ -115,7 +116,8 @@ static inline struct buf *fake_begin(void *ctx, struct slice node, struct slice 
         return NULL;
     *why = CALL_BUSY;
     bool asks_for_specs = fake_is_about_specs(module) || fake_is_about_specs(function);
-    if ((w->busy && slice_is(node, w->busy)) || (asks_for_specs && !w->tells_specs))
+    bool is_untold = (asks_for_specs && !w->tells_specs) || (slice_is(function, "ensure_loaded") && !w->tells_exports);
+    if ((w->busy && slice_is(node, w->busy)) || is_untold)
         return NULL;
     struct fake_call *c = &w->call[w->calls % FAKE_CALLS];
     slice_cstr(node, c->node, sizeof(c->node));

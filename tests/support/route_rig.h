@@ -146,6 +146,7 @@ static inline int rig_setup(void **state)
 {
     (void)state;
     fake_world_init(&world, rig_adjust);
+    world.tells_exports = true;
     service = offer_service_open(&store, SLICE_LIT("svc"));
     for (const char *node = "abcd"; *node; node++)
         set_linked(*node, NODE_RANK_READY);

@@ -128,7 +128,7 @@ describe("checks", () => {
   it("accept a key that the FunConfig accepts and the @spec lacks", async () => {
     assert.deepEqual((await call("profile", { attrs: { name: "a", bio: "b" } })).json, ["bio", "name"]);
     assert.equal((await call("profile", { attrs: { name: 1, bio: "b" } })).status, 400);
-    assert.equal((await call("profile", { attrs: "a" })).json.message, 'expected a map, got: "a" for argument "attrs"');
+    assert.equal((await call("profile", { attrs: "a" })).json.message, 'argument "attrs" expected :map');
   });
 
   it("take an assistant's null for a default or an optional key as left out (E-2302)", async () => {

@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, Run, config, eventually, freePort } = require("../harness");
+const { BINARY, Run, config, ctl, eventually, freePort } = require("../harness");
 const { RELEASE } = require("../support/releases");
 const { awaitRunner, countRunners, runnersOf } = require("../support/runners");
 const rig = require("../support/workers_rig");
@@ -197,13 +197,19 @@ describe("both ways give the same (E-188)", () => {
     for (const count of [1, 40000])
       for (const [type, how] of [...ends.map((name) => ["ends", name]), ["ends_soon", "hang"]])
         pushes.push((await conn.call(type, { how, text: "x", times: count }, { request_id: how + count })).push);
+    const reasons = []; // Only an operator sees those of crashes.
+    for (const how of ends) {
+      const args = JSON.stringify({ how, text: "x", times: 1 });
+      const { out, err } = await ctl(gateway, "call", "user_service", "ends", args, "--user", "u1");
+      reasons.push(out + err);
+    }
     const locks = await lockFailures(gateway);
     const runs = await seen(node);
     await node.run(RELEASE_ALL);
     const strangerIsServed = allSucceed(await answers(stranger, 20));
     await gateway.state();
     await Promise.all([conn.close(), stranger.close()]);
-    return { pushes, locks, runs, strangerIsServed, lines: warningsOf(gateway.lines.slice(from)) };
+    return { pushes, reasons, locks, runs, strangerIsServed, lines: warningsOf(gateway.lines.slice(from)) };
   }
 
   async function compare(node, theirs, ours, ends) {
@@ -392,7 +398,7 @@ describe("the runner", () => {
     await eventually(async () => (await seen()) === 20, "all wait");
     await svc.run(`Process.exit(${RUNNER}, :kill)`);
     for (const push of (await answers(conn, 20)).values())
-      assert.deepEqual([push.success, push.can_retry, /call_runner_ended/.test(push.error)], [false, false, true]);
+      assert.deepEqual([push.success, push.can_retry, /:rpc_exit/.test(push.error)], [false, false, true]);
     await batch.waitLine(/the process that runs calls on a node has ended.*reason=":killed"/);
     assert.equal(await svc.run("Agent.get(:seen, & &1) |> Enum.count(&Process.alive?/1)"), "20");
     assert.ok((await conn.call("echo", { msg: "x" })).push.success);
@@ -491,7 +497,7 @@ it("strangers each get their own answers beside functions that make mistakes", a
       for (const [i, { how, text, times: count }] of calls.entries()) {
         const push = pushes.get(ids[i]);
         if (["return", "throw", "litter"].includes(how)) assert.equal(push.result, text.repeat(count));
-        else assert.deepEqual([push.success, push.error.includes(text)], [false, !["kill", "deep"].includes(how)]);
+        else assert.deepEqual([push.success, push.error.includes(text)], [false, how === "error"]);
       }
     }
     await conn.close();

@@ -32,7 +32,7 @@ limits: {connects_per_s_per_address: 10000}
 const rows = Object.values(table).flat();
 const isCalled = (row) => payloadsOf(row).length > 0;
 
-let run, svc, beamgate, httpGateway, batching, library, expected;
+let run, svc, plain, detailed, library, expected;
 const ourFrames = new Map();
 
 async function startService() {
@@ -65,13 +65,14 @@ async function converse(gateway, row, count, quietMs) {
   for (let seen = -1; seen !== texts.length; await sleep(quietMs)) seen = texts.length;
   const frames = await conn.fence();
   conn.terminate();
-  if (gateway === beamgate) ourFrames.set(row, frames);
+  if (gateway.name.startsWith("beamgate")) ourFrames.set(row, frames);
   return summarize(row.ignore ? frames.map((text) => text.replace(row.ignore, "(ignored)")) : frames);
 }
 
 // The rows of a group run at the same time, each on a connection of its own.
 async function converseAll(gateway, group, countOf, quietMs) {
   await svc.run("Shop.Service.reset()");
+  await library?.run(`Application.put_env(:phoenix_gen_api, :detail_error, ${group === table.detail_error})`);
   const called = group.filter(isCalled);
   const answers = await Promise.all(called.map((row) => converse(gateway, row, countOf(row), quietMs)));
   return Object.fromEntries(called.map((row, i) => [row.name, answers[i]]));
@@ -79,7 +80,7 @@ async function converseAll(gateway, group, countOf, quietMs) {
 
 async function record() {
   const recorded = {};
-  for (const group of Object.values(table)) Object.assign(recorded, await converseAll(library, group, () => 1, 2000));
+  for (const group of Object.values(table)) Object.assign(recorded, await converseAll(library, group, () => 1, 3500));
   const lines = Object.entries(recorded).map(([name, answer]) => `"${name}": ${JSON.stringify(answer)}`);
   fs.writeFileSync(RECORDING, `{\n${lines.join(",\n")}\n}\n`);
 }
@@ -87,6 +88,17 @@ async function record() {
 function wanted(row) {
   const frames = row.beamgate?.(row.name);
   return frames ? summarize(frames.map((frame) => JSON.stringify(frame))) : expected[row.name];
+}
+
+async function startGateways(settings, suffix) {
+  const start = (text, name) => run.gateway(text, { name: name + suffix });
+  const beamgate = await start(settings.replace("node: {", "$&call_way: erpc, "), "beamgate");
+  const httpGateway = await start(settings, "by_http"); // with rate limit counters of its own
+  const batching = await start(settings, "batching");
+  const conn = await (await Conn.open(batching)).join(TOPIC);
+  await awaitRunner(svc, batching.name, () => conn.call("bare_ok", {}, { service: "table" }));
+  await conn.close();
+  return { beamgate, httpGateway, batching };
 }
 
 before(async () => {
@@ -98,20 +110,17 @@ before(async () => {
   expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
   assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name),
     "run make phoenix T=gen-api RECORD=1");
-  beamgate = await run.gateway(SETTINGS.replace("node: {", "$&call_way: erpc, "));
-  httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // with rate limit counters of its own
-  batching = await run.gateway(SETTINGS, { name: "batching" });
-  const conn = await (await Conn.open(batching)).join(TOPIC);
-  await awaitRunner(svc, "batching", () => conn.call("bare_ok", {}, { service: "table" }));
-  await conn.close();
+  plain = await startGateways(SETTINGS, "");
+  detailed = await startGateways(SETTINGS.replace("requests: {", "$&detail_error: true, "), "_detailed");
 });
 after(() => run?.stop());
 
 for (const [title, group] of Object.entries(table))
   describe(title, () => {
-    let ours, theirs;
+    let ours, theirs, beamgate, httpGateway, batching;
 
     before(async () => {
+      ({ beamgate, httpGateway, batching } = group === table.detail_error ? detailed : plain);
       if (MODE === "compare") theirs = await converseAll(library, group, (row) => expected[row.name].count, 300);
       ours = await converseAll(beamgate, group, (row) => wanted(row).count, 100);
     });
@@ -141,7 +150,7 @@ for (const [title, group] of Object.entries(table))
   });
 
 it("the log names the argument that a hook has made wrong", () =>
-  beamgate.waitLine(/request_type="\w+" .* argument="v"/));
+  plain.beamgate.waitLine(/request_type="\w+" .* argument="v"/));
 
 const skip = !MODE && "needs the real Phoenix and PhoenixGenApi: make phoenix";
 
@@ -167,7 +176,7 @@ describe("a service with the real library", { skip }, () => {
   }
 
   it("pushes its functions with ConfigPusher and is called, as behind the library (S-010)", async () => {
-    const ours = await pushAndCall(beamgate);
+    const ours = await pushAndCall(plain.beamgate);
     assert.deepEqual(ours, await pushAndCall(library));
     assert.deepEqual([ours[1], ours[2], ours[7]], ["{:ok, :accepted}", { name: "pen" }, "ok"]);
   });

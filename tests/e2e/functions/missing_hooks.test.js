@@ -1,5 +1,5 @@
-// A hook, callback, encoder or nodes function that its node lacks is named when its FunConfig arrives, and each answer
-// that goes out without its after hook is counted (E-047).
+// A hook, callback, encoder or nodes function that its node lacks is named when its FunConfig arrives, and each after
+// hook that fails is counted (E-047).
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -99,18 +99,21 @@ it("the pull says what an infinite timeout means (E-181)", async () => {
   await gateway.waitLine(/:infinity means 25 s.*service="shop" count=1 first="patient"/);
 });
 
-it("each answer without its after hook is counted, and a few are logged", async () => {
+it("no answer goes out without its after hook; each is counted, and a few are logged (E-8652, E-8653)", async () => {
   const from = gateway.lines.length;
   const EACH = 100;
   for (let i = 0; i < EACH; i++) {
-    assert.equal((await call("audited")).result, "secret");
-    assert.equal((await call("audit_raises")).result, "secret");
+    const [absent, raises] = [await call("audited"), await call("audit_raises")];
+    assert.deepEqual([absent.error, absent.can_retry], ["Service temporarily unavailable", true]);
+    assert.deepEqual([raises.error, raises.can_retry], ["Internal Server Error", false]);
     assert.equal((await call("complete")).result, "secret");
   }
   assert.equal(await gateway.metric("after_hooks_dropped_total"), 2 * EACH);
   const lines = gateway.lines.slice(from).filter((line) => /after_execute failed.*Gateway.Hooks:audit/.test(line));
   assert.ok(lines.length > 0 && lines.length < EACH, `${lines.length} lines`);
   await gateway.waitLine(/after_execute failed.*hook="Elixir.Shop:crash".*RuntimeError/);
+  await gateway.waitLine(/the answer is withheld.*hook="Elixir.Shop:crash".*end it with :ok/);
+  await gateway.waitLine(/refused, since its after_execute cannot run.*hook="Elixir.Gateway.Hooks:audit"/);
 
   const later = await (await Conn.open(gateway)).join();
   await later.call("audited_later", {}, { service: "shop" });

@@ -215,9 +215,8 @@ class Client {
     if (this.overtakes(q)) this.wrong("a result before that of an earlier call (E-012, E-8650)", text);
     if (q.kind.type === "async" && p.async) return (q.isAcknowledged = q.isAcknowledged ? this.wrong("two acknowledgements", text) : true);
     if (q.kind.type === "stream") return this.piece(q, p, text);
-    const isExcused = q.service !== "steady" && q.kind.meanwhile?.(q, p.result);
-    if (!q.kind.ok?.(q, p.result) && !isExcused) this.wrong(`a wrong result of ${describe(q)}`, text);
-    this.end(q, isExcused ? "excused" : "ok");
+    if (!q.kind.ok?.(q, p.result)) this.wrong(`a wrong result of ${describe(q)}`, text);
+    this.end(q, "ok");
   }
 
   failed(q, p, text) {

@@ -6,7 +6,6 @@
 //   args       makes its further arguments
 //   ok         judges its result
 //   error      matches the errors that are right at any time
-//   meanwhile  judges what else is right while nodes come and go
 //   repeats    whether its FunConfig lets it run again
 //   fields     replaces fields of its payload
 //   isBare     whether its stream's first chunk has no Response around it (E-1461), and its last one is empty
@@ -65,7 +64,7 @@ const KINDS = {
 
   slow: { ok: own, args: lasting(300) },
   slow_async: { type: "async", ok: own, args: lasting(300) },
-  bounded: { ok: hooked, meanwhile: own, args: lasting(300) },
+  bounded: { ok: hooked, args: lasting(300) },
   bounded_none: { type: "none", args: lasting(300) },
   limited: { service: "soak", ok: own, error: /^Rate limit exceeded\. Please retry after \d+ seconds\.$/ },
   late: { service: "soak", error: /^(Call timed out|Internal Server Error)/, args: () => ({ ms: 600000 }) },
@@ -91,9 +90,9 @@ const KINDS = {
   redirected: { ok: own },
   broken_before: { error: /^hook rejected: /, args: oneOf(4) },
   broken_callback: { error: /^Permission denied$/, args: oneOf(4) },
-  broken_after: { ok: own, args: oneOf(4) },
+  broken_after: { error: INTERNAL, args: oneOf(4) },
   missing_hook: { error: /^(hook rejected: |Service temporarily unavailable)/ },
-  after: { ok: hooked, meanwhile: own }, // A hook that cannot be asked changes nothing.
+  after: { ok: hooked },
 
   stream: { type: "stream", ok: own, args: pieces, last },
   bounded_stream: { type: "stream", ok: own, args: pieces, last },

@@ -1,18 +1,5 @@
 # The library's own gateway, with the same socket, service and rate limit as beamgate has in gen_api.test.js.
 
-# `use PhoenixGenApi` implements the Encoder protocol of Phoenix's JSON library for Response, in a way that JSON and
-# Jason cannot use. This module gives it a protocol that nobody calls, so the library's own JSON.Encoder stays in force.
-defmodule Compatibility.JSON do
-  @moduledoc false
-  defdelegate encode!(value), to: JSON
-  defdelegate encode_to_iodata!(value), to: JSON
-  defdelegate decode!(text), to: JSON
-end
-
-defprotocol Compatibility.JSON.Encoder do
-  def encode(value, options)
-end
-
 defmodule Compatibility.Channel do
   @moduledoc false
   use Phoenix.Channel

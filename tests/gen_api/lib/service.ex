@@ -52,11 +52,17 @@ defmodule Shop.Hooks do
   def crash(_request, _config), do: raise("hook failed")
   def leave(_request, _config), do: exit(:gone)
   def replace(_request, _config, response), do: %{response | result: "replaced"}
+  def give_instead(_request, _config, _response, value), do: value
+  def merge_response(_request, _config, response, fields), do: Map.merge(response, fields)
+  def show(_request, _config, response), do: %{response | result: inspect(response.result)}
 
-  def note(request, _config, _response, node),
-    do: :erpc.call(node, Shop.Service, :add, [:noted, {Map.get(request, :tenant), request.args}])
+  def note(request, _config, response, node),
+    do: :erpc.call(node, Shop.Service, :add, [:noted, {Map.get(request, :tenant), request.args}]) && response
 
-  def observe(_request, _config, _response), do: :ok
+  def note_answer(_request, _config, answer, node),
+    do: :erpc.call(node, Shop.Service, :add, [:answer, answer]) && answer
+
+  def public(%{} = result), do: Map.delete(result, :ssn)
   def crash(_request, _config, _response), do: raise("hook failed")
 
   def is_user(request, user), do: request.user_id == user
@@ -86,7 +92,7 @@ defmodule Shop.Service do
       response_type: :sync
     ]
 
-    struct!(FunConfig, Keyword.merge(defaults, fields))
+    Map.merge(%FunConfig{}, Map.new(defaults ++ fields))
   end
 
   # Rows keep their state here. Each gateway starts with none.

@@ -7,9 +7,14 @@
 
 #include "../record/request_record.h"
 
-/* Where the reason for finish_detailed() comes from: a call that has failed, an {error, Reason} that the function has
- * returned, an error that a stream's producer has sent (E-148), or the result_encoder (O-153). */
-enum detail { DETAIL_CALL, DETAIL_RETURNED, DETAIL_STREAM, DETAIL_ENCODER };
+/* Where the reason for finish_detailed() comes from, which decides whether detail_error shows it (E-204). */
+enum detail {
+    DETAIL_CALL, /* A call has crashed or got no answer. Its reason may hold any value, so only an operator sees it. */
+    DETAIL_RETURNED, /* The function has returned {error, Reason}. */
+    DETAIL_UNSHOWN,  /* It has returned {error, Reason, More}, of which the library shows nothing (E-193). */
+    DETAIL_STREAM,   /* A stream's producer has sent an error (E-148). */
+    DETAIL_ENCODER   /* The result_encoder has returned an error, or has not answered. */
+};
 
 /* Sends one Response to the client. Nothing has been sent unless it returns 0. PUSH_LATER means that a large result is
  * being converted on another thread; see large_push(). */

@@ -14,8 +14,10 @@ void stream_begin(struct request *r);
 /* Prepares to call the stream's function on a node. If an earlier attempt was sent, the stream gets a new pid, so that
  * no message of the earlier producer can reach it. Returns false if no new process can be created. */
 bool stream_calling(struct request *r) MUST_CHECK;
-/* Sends the client the value that the stream's function has returned (E-146). The request may have ended afterwards. */
-void stream_called(struct request *r, struct slice value);
+/* Call this from the callback of the call, when the stream's function has returned a value. */
+void stream_called(struct request *r);
+/* Sends the client that value as the first chunk (E-146). The request may have ended afterwards. */
+void stream_send_first(struct request *r, struct slice value);
 /* Ends the stream with an empty last chunk, because the client has asked to stop it (E-152). */
 void stream_stop(struct request *r);
 /* Like stream_stop(), for a request that still waits to begin. If its function turns out to be a stream, the request

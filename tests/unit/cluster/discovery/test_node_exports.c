@@ -28,6 +28,7 @@ static int setup(void **state)
     woken = 0;
     waiter = (struct export_waiter){.fn = count_waking};
     fake_world_init(&world, share_cache);
+    world.tells_exports = true;
     return 0;
 }
 

@@ -553,8 +553,7 @@ static void a_before_hook_may_reject(void **state)
          HOOK_FAILED},
         {CALL_EXIT, "{{:badmatch, \"password\"}, []}", HOOK_FAILED},
         {CALL_EXIT, ":hook", HOOK_FAILED},
-        {CALL_EXIT, "{:undef, [{H, :before, [1, 2], []}]}",
-         ERROR_PUSH("r", "internal", "hook rejected: \\\"\\\\\\\"function H.before/2 is undefined or private\\\\\\\"\\\"", "false")},
+        {CALL_EXIT, "{:undef, [{H, :before, [1, 2], []}]}", HOOK_FAILED},
         {CALL_EXIT, "{:nocatch, :no}", HOOK_FAILED},
         {CALL_TIMEOUT, NULL, ERROR_PUSH("r", "unavailable", "hook rejected: \\\"hook timed out after 700ms\\\"", "true")},
     };
@@ -686,7 +685,7 @@ static void hooks_run_on_the_companion_node(void **state)
     fake_world_init(&w, adjust_hook_node);
     fake_function(&w, "hooked", ", before_execute: {H, :before}, after_execute: {H, :after}, permission_callback: {P, :ask, []}");
     fake_request(&w, "1", ASK("hooked", "r", ""));
-    assert_frame(&w, 0, ERROR_PUSH("r", "unavailable", "hook rejected: \\\"hook could not be run\\\"", "true"));
+    assert_frame(&w, 0, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true")); /* E-8653 */
     assert_int_equal(w.calls, 0);
     w.up[1] = "hooks@localhost";
     fake_request(&w, "2", ASK("hooked", "r", ""));

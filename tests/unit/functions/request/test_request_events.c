@@ -120,6 +120,7 @@ static void let_everything_end(void)
     for (int round = 0; round < 12; round++) {
         answer(":nodes", CALL_RETURN, "[:" NODE "]");
         answer(":before", CALL_RETURN, ":ok");
+        answer(":after", CALL_RETURN, ":ok");
         answer("Elixir.M", CALL_RETURN, "true");
         struct offloaded *running = job;
         job = NULL;

@@ -482,27 +482,148 @@ static void a_result_encoder_that_fails_is_an_error(void **state)
     assert_frame(w, 6, ERROR_PUSH("internal", "result encoding failed"));
 }
 
-/* ---- after_execute (E-044) ---- */
+static void a_bare_atom_skips_the_encoder_unless_the_function_is_exposed(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "get", ", result_encoder: {E, :public}", ":ok");
+    assert_frame(w, 0, OK_PUSH("\"ok\""));
+    calls(w, "get", ", result_encoder: {E, :public}", "{:ok, :ok}");
+    fake_answer(w, asked(w, "Elixir.E:public", "[:ok]"), CALL_RETURN, "1");
+    calls(w, "get", ", result_encoder: {E, :public}, beamgate_expose: :anyone", "nil");
+    asked(w, "Elixir.E:public", "[nil]");
+}
 
-/* E-8652 */
-static void an_exposed_result_does_not_go_out_without_its_after_hook(void **state)
+static void a_streams_first_value_passes_the_encoder(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "feed", ", response_type: :stream, result_encoder: {E, :public}", "{:ok, \"secret\"}");
+    sends(w, "{:last_result, 2}");
+    assert_int_equal(w->frames, 2);
+    fake_answer(w, asked(w, "Elixir.E:public", "[\"secret\"]"), CALL_RETURN, "1");
+    assert_non_null(strstr(w->frame[2], "\"result\":1,"));
+    assert_frame(w, 3, LAST("2"));
+
+    calls(w, "feed", ", response_type: :stream, result_encoder: {E, :public}", "{:ok, \"secret\"}");
+    sends(w, "{:result, 2}");
+    fake_answer(w, asked(w, "Elixir.E:public", NULL), CALL_EXIT, ":boom");
+    assert_frame(w, 6, ERROR_PUSH("internal", "result encoding failed"));
+    assert_int_equal(w->streams, 0);
+}
+
+/* The encoder may run on a code node, which outlives the stream's. */
+static void a_stream_learns_of_a_node_that_went_while_its_encoder_ran(void **state)
+{
+    struct fake_world *w = *state;
+    calls(w, "feed", ", response_type: :stream, timeout: :infinity, result_encoder: {E, :public}", "1");
+    w->up[0] = NULL;
+    gateway_node_down(w->gw, SLICE_LIT("svc@localhost"));
+    fake_answer(w, w->calls - 1, CALL_RETURN, "1");
+    assert_non_null(strstr(w->frame[3], "Stream producer is gone"));
+    assert_int_equal(w->streams, 0);
+}
+
+/* E-8653: only the module's first call waits for the node's exports. */
+static void a_call_whose_answer_could_not_be_sent_does_not_run(void **state)
 {
     struct fake_world *w = *state;
     static const struct {
-        enum call_outcome outcome;
-        const char *value, *push;
-    } rows[] = {{CALL_RETURN, ":ok", OK_PUSH("1")},
-                {CALL_RETURN, "{:ok, %{id: 7}}", OK_PUSH("1")},
-                {CALL_RETURN, ":error", ERROR_PUSH("internal", INTERNAL)},
-                {CALL_RETURN, "{:error, :db_down}", ERROR_PUSH("internal", INTERNAL)},
-                {CALL_RETURN, "{:ok, " RESPONSE("success: true, result: 2") "}", ERROR_PUSH("internal", INTERNAL)},
-                {CALL_EXIT, "{:badarg, []}", ERROR_PUSH("internal", INTERNAL)},
-                {CALL_TIMEOUT, NULL, ERROR_PUSH("internal", INTERNAL)}};
-    for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        calls(w, "get", ", after_execute: {H, :after}, beamgate_expose: :anyone", "1");
-        fake_answer(w, asked(w, "Elixir.H:after", NULL), rows[i].outcome, rows[i].value);
-        assert_frame(w, 2 * i, rows[i].push);
+        const char *fields;
+        bool runs;
+    } rows[] = {{", result_encoder: {H, :lacked}", false},
+                {", result_encoder: {H, :lacked}, response_type: :async", false},
+                {", result_encoder: {H, :lacked}, response_type: :stream", false},
+                {", result_encoder: {H, :lacked}, response_type: :none", true},
+                {", result_encoder: {H, :public}, after_execute: {H, :after}", true},
+                {", after_execute: {H, :after, [1]}", false},
+                {", after_execute: {H, :lacked}, before_execute: {H, :before}", false},
+                {", after_execute: {H, :lacked}, response_type: :async", true}};
+    w->tells_exports = true;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        const uint32_t frames = w->frames;
+        bool has_run = false;
+        fake_function(w, "get", rows[i].fields);
+        uint32_t next = w->calls;
+        fake_request(w, "1", ASK("get"));
+        if (i == 0) {
+            fake_answer(w, asked(w, "code:ensure_loaded", NULL), CALL_RETURN, "{:module, H}");
+            timers_run(&w->timers, w->timers.now_us, 100);
+            fake_answer(w, asked(w, "Elixir.H:module_info", NULL), CALL_RETURN, "[{:public, 1}, {:after, 3}]");
+            timers_run(&w->timers, w->timers.now_us, 100);
+            next = w->calls;
+        }
+        for (; next < w->calls; next++) {
+            const char *function = w->call[next % FAKE_CALLS].function;
+            assert_string_not_equal(function, "Elixir.H:before");
+            has_run = has_run || strcmp(function, "Elixir.M:f") == 0;
+            if (strncmp(function, "Elixir.H:", 9) == 0)
+                fake_answer(w, next, CALL_ABSENT, "{:undef, []}");
+        }
+        assert_int_equal(has_run, rows[i].runs);
+        assert_true(rows[i].runs || strstr(w->frame[frames], "\"can_retry\":true"));
+        gateway_channel_closed(w->gw, &w->waiting);
     }
+}
+
+/* ---- after_execute (E-044) ---- */
+
+/* E-8652 */
+static void only_a_response_or_ok_lets_the_services_answer_out(void **state)
+{
+    struct fake_world *w = *state;
+    static const char *const kinds[] = {", after_execute: {H, :after}",
+                                        ", after_execute: {H, :after}, beamgate_expose: :anyone"};
+    static const char *const returns[] = {"1", "{:error, :not_found}"};
+    static const struct {
+        enum call_outcome outcome;
+        const char *value;
+    } rows[] = {{CALL_RETURN, "nil"},
+                {CALL_RETURN, "false"},
+                {CALL_RETURN, ":error"},
+                {CALL_RETURN, "{:error, :db_down}"},
+                {CALL_RETURN, "{:ok, %{id: 7}}"},
+                {CALL_RETURN, "{:ok, :no_response}"},
+                {CALL_RETURN, "%{result: 5, success: true}"},
+                {CALL_RETURN, "{:ok, " RESPONSE("success: true, result: 2") "}"},
+                {CALL_EXIT, "{:badarg, []}"},
+                {CALL_NODEDOWN, NULL},
+                {CALL_TIMEOUT, NULL}};
+    for (size_t i = 0; i < 4 * ARRAY_SIZE(rows); i++) {
+        fake_world_fini(w);
+        fake_world_init(w, NULL);
+        log_catch(LOG_WARNING);
+        calls(w, "get", kinds[i % 2], returns[i / 2 % 2]);
+        fake_answer(w, asked(w, "Elixir.H:after", NULL), rows[i / 4].outcome, rows[i / 4].value);
+        const char *said = strstr(log_caught(), "the answer is withheld");
+        assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL));
+        assert_true(said && strstr(said, "hook=\"Elixir.H:after\"") && strstr(said, "with :ok"));
+        assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], rows[i / 4].outcome != CALL_RETURN); /* E-047 */
+    }
+}
+
+static void a_failed_after_hook_withholds_a_rejection_but_not_the_gateways_own_error(void **state)
+{
+    struct fake_world *w = *state;
+    fake_function(w, "get", ", before_execute: {H, :before}, after_execute: {H, :after}");
+    fake_request(w, "1", ASK("get"));
+    fake_answer(w, asked(w, "Elixir.H:before", NULL), CALL_RETURN, "{:error, :secret}");
+    fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_NODEDOWN, NULL);
+    assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL));
+    fake_function(w, "get", ", after_execute: {H, :after}");
+    fake_request(w, "1", ASK("get"));
+    fake_answer(w, asked(w, "Elixir.M:f", NULL), CALL_TIMEOUT, NULL);
+    fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_TIMEOUT, NULL);
+    assert_non_null(strstr(w->frame[2], "Call timed out"));
+}
+
+static void the_after_hook_of_a_none_call_runs(void **state)
+{
+    struct fake_world *w = *state;
+    fake_function(w, "get", ", after_execute: {H, :after}, response_type: :none");
+    fake_request(w, "1", ASK("get"));
+    assert_string_equal(w->call[0].function, "Elixir.H:after");
+    assert_non_null(memmem(w->call[0].terms.data, w->call[0].terms.len, "no_response", 11));
+    asked(w, "Elixir.M:f", NULL);
+    assert_frame(w, 0, "reply 7 1 ok \"get\"");
 }
 
 static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
@@ -517,9 +638,6 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
         {CALL_RETURN, RESPONSE("success: false, error: \"no\", result: 1"), ERROR_PUSH("internal", "no")},
         {CALL_RETURN, RESPONSE("success: false, error: nil"), ERROR_PUSH("internal", INTERNAL)},
         {CALL_RETURN, ":ok", OK_PUSH("1")},
-        {CALL_RETURN, "%{result: 5, success: true}", OK_PUSH("1")},
-        {CALL_EXIT, "{:undef, []}", OK_PUSH("1")},
-        {CALL_TIMEOUT, NULL, OK_PUSH("1")},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         calls(w, "get", ", after_execute: {H, :after}", "1");
@@ -528,7 +646,6 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
         assert_frame(w, 2 * i, rows[i].push);
         assert_frame(w, 2 * i + 1, "reply 7 1 ok \"get\"");
     }
-    assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], 2); /* the exit and the timeout (E-047) */
 }
 
 static void with_limits(struct gateway_options *o)
@@ -736,7 +853,13 @@ int main(void)
         TEST(a_result_encoder_makes_what_the_client_gets),
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
-        TEST(an_exposed_result_does_not_go_out_without_its_after_hook),
+        TEST(a_bare_atom_skips_the_encoder_unless_the_function_is_exposed),
+        TEST(a_streams_first_value_passes_the_encoder),
+        TEST(a_stream_learns_of_a_node_that_went_while_its_encoder_ran),
+        TEST(a_call_whose_answer_could_not_be_sent_does_not_run),
+        TEST(only_a_response_or_ok_lets_the_services_answer_out),
+        TEST(a_failed_after_hook_withholds_a_rejection_but_not_the_gateways_own_error),
+        TEST(the_after_hook_of_a_none_call_runs),
         TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
         TEST(an_after_hook_answers_no_rejected_caller),
         TEST(it_may_mask_any_rejection_but_makes_no_success),

@@ -120,7 +120,7 @@ static void scalar_types(void **state)
         /* E-113 */ {"%{\"v\" => :uuid}", "[\"v\"]", "{\"v\":\"urn:uuid:7b9d6b2c-1a0e-4c55-9a3e-0f2f3b7a1c11\"}",
                      "[\"urn:uuid:7b9d6b2c-1a0e-4c55-9a3e-0f2f3b7a1c11\"]"},
         /* E-113 */ {"%{\"v\" => :uuid}", "[\"v\"]", "{\"v\":\"not-a-uuid\"}", "invalid argument value for \"v\", require a UUID format string"},
-        /* E-113 */ {"%{\"v\" => :uuid}", "[\"v\"]", "{\"v\":5}", "invalid argument value for \"v\", require a UUID format string"},
+        /* E-113 */ {"%{\"v\" => :uuid}", "[\"v\"]", "{\"v\":5}", "argument \"v\" expected :uuid"},
         /* F-062 */ {"%{\"v\" => :any}", "[\"v\"]", "{\"v\":{\"a\":[1,{\"b\":null}]}}", "[%{\"a\" => [1, %{\"b\" => nil}]}]"},
     };
     check_rows(rows, ARRAY_SIZE(rows));
@@ -172,7 +172,7 @@ static void lists(void **state)
         /* E-117 */ {"%{\"v\" => :list_num}", "[\"v\"]", "{\"v\":[1,2.5]}", "[[1, 2.5]]"},
         /* E-117 */ {"%{\"v\" => :list_num}", "[\"v\"]", "{\"v\":[1,\"2\"]}", "unsupported type of \"2\" in list"},
         /* E-117 */ {"%{\"v\" => :list_map}", "[\"v\"]", "{\"v\":[{\"a\":{\"b\":1}}]}", "[[%{\"a\" => %{\"b\" => 1}}]]"},
-        /* E-117 */ {"%{\"v\" => :list_map}", "[\"v\"]", "{\"v\":[1]}", "unsupported type of 1 in list"},
+        /* E-117 */ {"%{\"v\" => :list_map}", "[\"v\"]", "{\"v\":[1]}", "list_map item expected a map, got 1"},
         /* F-063 */ {"%{\"v\" => {:list_uuid, 1}}", "[\"v\"]", "{\"v\":[\"x\"]}", "unsupported type of \"x\" in list"},
         /* a list wanted */ {"%{\"v\" => :list_num}", "[\"v\"]", "{\"v\":1}", "invalid argument type for \"v\", expected :list_num, got 1"},
     };
@@ -180,6 +180,23 @@ static void lists(void **state)
 }
 
 #define X_MAP "%{\"v\" => [{:type, :map}, {:max_items, 3}, {:required, [\"name\"]}, {:accept, [\"name\", \"age\"]}]}"
+
+static void a_map_in_a_list_has_the_bound_of_maps(void **state) /* E-117 */
+{
+    static const struct args_limits narrow = {3000, 1000, 2, {.max_depth = 64}};
+    struct fun_config *fc = config("%{\"v\" => :list_map}", "[\"v\"]");
+    struct buf out = {0}, message = {0};
+    uint32_t count = 0;
+    (void)state;
+    const struct slice full = SLICE_LIT("{\"v\":[{\"a\":1,\"b\":2}]}");
+    const struct slice over = SLICE_LIT("{\"v\":[{},{\"a\":1,\"b\":2,\"c\":3}]}");
+    assert_int_equal(args_build(fc, full, &narrow, &out, &count, &message), BG_OK);
+    assert_int_equal(args_build(fc, over, &narrow, &out, &count, &message), BG_EINVAL);
+    assert_true(slice_is(buf_slice(&message), "map item in list_map exceeds max items of 2"));
+    buf_fini(&out);
+    buf_fini(&message);
+    fun_config_unref(fc);
+}
 
 static void maps(void **state)
 {
@@ -189,7 +206,7 @@ static void maps(void **state)
         /* F-0651 */ {"%{\"v\" => [{:type, :map}, {:allow_nil?, true}, {:default_value, nil}]}", "[\"v\"]", "{\"v\":{\"a\":{\"b\":1}}}", "[%{\"a\" => %{\"b\" => 1}}]"},
         /* F-0651 */ {"%{\"v\" => {:map, [{:allow_nil?, true}]}}", "[\"v\"]", "{\"v\":{\"a\":{\"b\":1}}}", "nested map is not supported yet"},
         /* F-065 */ {"%{\"v\" => {:map, 0}}", "[\"v\"]", "{\"v\":{\"a\":1}}", "invalid argument size for \"v\" in \"rt\", max 0 items"},
-        /* E-118 */ {"%{\"v\" => :map}", "[\"v\"]", "{\"v\":\"x\"}", "expected a map, got: \"x\""},
+        /* E-118 */ {"%{\"v\" => :map}", "[\"v\"]", "{\"v\":\"x\"}", "argument \"v\" expected :map"},
         /* E-118 */ {"%{\"v\" => {:map, 1}}", "[\"v\"]", "{\"v\":{\"a\":1,\"b\":2}}", "invalid argument size for \"v\" in \"rt\", max 1 items"},
         /* E-127 */ {X_MAP, "[\"v\"]", "{\"v\":{\"name\":\"x\",\"age\":3}}", "[%{\"name\" => \"x\", \"age\" => 3}]"},
         /* E-127 */ {X_MAP, "[\"v\"]", "{\"v\":{\"age\":1}}", "map argument \"v\" missing required keys: [\"name\"] in \"rt\""},
@@ -325,6 +342,7 @@ int main(void)
         cmocka_unit_test(test_all_errors),
         cmocka_unit_test(names_and_order), cmocka_unit_test(scalar_types), cmocka_unit_test(dates),
         cmocka_unit_test(lists),           cmocka_unit_test(maps),
+        cmocka_unit_test(a_map_in_a_list_has_the_bound_of_maps),
         cmocka_unit_test(a_short_uuid_needs_a_version_and_a_variant),
         cmocka_unit_test(each_character_of_a_uuid_is_judged),
         cmocka_unit_test(any_number_of_names_is_found),

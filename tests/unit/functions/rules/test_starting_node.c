@@ -12,6 +12,7 @@ static int setup(void **state)
 {
     *state = &world;
     fake_world_init(&world, NULL);
+    world.tells_exports = true;
     world.up[0] = NODE;
     gateway_node_up(world.gw, SLICE_LIT(NODE));
     return 0;

@@ -22,6 +22,7 @@ static int setup(void **state)
     *state = &world;
     answered = 0;
     fake_world_init(&world, share_cache);
+    world.tells_exports = true;
     checks = function_checks_new(
         &(struct function_check_options){.db = world.db, .exports = cache, .timers = &world.timers});
     return 0;
