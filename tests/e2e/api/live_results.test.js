@@ -263,7 +263,7 @@ it("treats a twin as its function in lists, marks and rate limits (F-5805)", asy
 
 it("takes read_only from the file and from @expose, where false wins (F-8650)", async () => {
   const writes = (types) => [...types.matchAll(/"board\/(\w+)": \{\n(?: {4}.*\n)*? {4}write: true/g)].map((m) => m[1]);
-  assert.deepEqual(writes(source), ["put"]);
+  assert.deepEqual(writes(source), ["put", "save"]); // `save` has no mark, and the other functions are live.
   assert.deepEqual(writes(await awaitTypes(checking)), ["put", "save"]);
   const headers = { authorization: `Bearer ${jwt("reader")}` };
   const statusOfGet = async ({ port }, call) =>
