@@ -91,6 +91,7 @@ test_live() {
     use_guide_folder
     export GUIDE_DATABASE="${GUIDE_DATABASE:-beamgate_guide_live}"
     e2e live_phoenix
+    e2e single_page
 }
 
 test_teams() {

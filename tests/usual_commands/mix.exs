@@ -11,7 +11,7 @@ defmodule Site.MixProject do
       deps: [{:beamgate, path: "vendor/beamgate"}],
       aliases: ["phx.server": "beamgate.server --endpoint Site.Endpoint"],
       beamgate: [config: "rel/beamgate.yml", types: "assets/beamgate.ts"],
-      releases: [site: [steps: [:assemble, &Beamgate.Release.serve/1], strip_beams: false, include_erts: false]]
+      releases: [site: [steps: [:assemble, &Beamgate.Release.serve/1], include_erts: false]]
     ]
   end
 

@@ -7,6 +7,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
+const zlib = require("node:zlib");
 const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { edit, followSteps } = require("../support/generator_steps");
 const { bearer, phoenixToken, post } = require("../support/http_client");
@@ -23,7 +24,8 @@ const TOKEN_SOCKET = `  - path: /token
 http_api: {path: /calls, socket: /token}
 requests: {request_info: [roles]}
 `;
-const UNLISTED = /config\/beamgate.yml lacks Shop.Info, .* 404 in production.*\n {2}- \{service: "info"/;
+const ALL_SERVICES = /- \{otp_app: shop, nodes: .*/;
+const ONLY_BLOG = '- {service: blog, module: Shop.Blog, function: get_config, nodes: ["${BEAMGATE_NODE}"]}';
 const tabs = [];
 let run, cwd, env, dev, port, adminPort;
 
@@ -155,21 +157,28 @@ listen:
   edit(cwd, "lib/shop/blog.ex", "def author", `${attributes}\n$&`);
   edit(cwd, FILE, '{topic: "api:*"}', '{topic: "api:*", functions: ["*/*"]}');
   edit(cwd, FILE, /^functions:/m, () => `${TOKEN_SOCKET}functions:`);
-  edit(cwd, FILE, /.*Shop.Info.*\n/, "");
   const edited = text(FILE);
   const further = await succeeds("beamgate.gen.api Accounts");
   assert.equal(further.match(/\* keeping/g).length, 3);
-  assert.deepEqual(further.match(/(?<=^Add to )[^,]+/gm), [FILE, "lib/shop/accounts.ex"]);
-  assert.match(further, /- \{service: "accounts", module: Shop.Accounts,/);
+  assert.deepEqual(further.match(/(?<=^Add to )[^,]+/gm), ["lib/shop/accounts.ex"]);
   assert.equal(text(FILE), edited);
+});
+
+it("F-8100: development names the line of a mistake in the file", async (t) => {
+  const sound = text(FILE);
+  t.after(() => write(cwd, FILE, sound));
+  edit(cwd, FILE, '{topic: "api:*"', '{in_ordre: true, topic: "api:*"');
+  const line = text(FILE).split("\n").findIndex((line) => line.includes("in_ordre")) + 1;
+  const log = await fails(`beamgate.dev --port ${await freePort()}`);
+  assert.match(log, RegExp(`config/beamgate.yml:${line}: unknown key "in_ordre" in sockets\\[0\\]`));
+  assert.doesNotMatch(log, /_build|SECRET_KEY_BASE|NO_SUCH_HOST/);
 });
 
 describe("F-240: development with the file of mix.exs", () => {
   before(startDev);
   after(stopDev);
 
-  it("names the service that the file lacks, and leaves the application its routes and its socket", async () => {
-    assert.match(dev.lines.join("\n"), UNLISTED);
+  it("leaves the application its routes and its socket", async () => {
     for (const route of ["/rpc/info/who", "/mcp"]) assert.equal((await httpGet(port, route)).body, "a page");
     assert.equal(await (await open("/socket")).join("room:1"), "ok");
   });
@@ -217,22 +226,37 @@ describe("F-240: development with the file of mix.exs", () => {
     assert.equal((await post({ port }, "/calls/info/who", {}, headers)).json.user_id, "u");
     assert.equal((await post({ port }, "/calls/info/who?user_id=1", {}, { authorization: null })).status, 401);
   });
+
+  it("F-206: serves a new module without a restart, also one that began as a copy, until it is deleted", async () => {
+    const headers = bearer(phoenixToken("s".repeat(64), "salt"));
+    const status = async (service) => (await post({ port }, `/calls/${service}/who`, {}, headers)).status;
+    const file = write(cwd, "lib/shop/news.ex", text("lib/shop/info.ex").replace("Shop.Info", "Shop.News"));
+    assert.equal(await status("info"), 500);
+    await dev.waitLine(/The service info has the modules Shop.Info, Shop.News/);
+    edit(cwd, "lib/shop/news.ex", '"info"', '"headlines"');
+    await eventually(async () => (await status("headlines")) === 200, "the new service");
+    fs.rmSync(file);
+    await eventually(async () => (await status("headlines")) === 404, "its end");
+    assert.equal(await status("info"), 200);
+  });
 });
 
-it("F-240: types and tests take the file", async () => {
-  assert.match(await succeeds("beamgate.types --output api.json"), UNLISTED);
-  assert.ok(JSON.parse(text("api.json")).paths["/calls/blog/author"]);
+it("F-240: types and tests take the file, and serve only the services that it has", async () => {
+  const all = text(FILE);
+  edit(cwd, FILE, ALL_SERVICES, () => ONLY_BLOG);
+  assert.match(await succeeds("do beamgate.types --output api.json + beamgate.gen.api Accounts"), ALL_SERVICES);
+  assert.deepEqual(Object.keys(JSON.parse(text("api.json")).paths), ["/calls/blog/author"]);
+  write(cwd, FILE, all);
   assert.match(await succeeds("test", "test"), allPassed(3));
 });
 
-it("F-245: a release packs the file, and fails if that lacks a service or a service would offer nothing", async () => {
-  edit(cwd, "mix.exs", /copy\/1\], strip_beams: .*/, "copy/1, :tar]]");
-  const refusal = (await fails("release", "prod")).replaceAll("  mix| ", "");
-  assert.match(refusal, UNLISTED);
-  edit(cwd, FILE, /^services:\n/m, (head) => `${head}${/^ {2}- \{service: "info".*/m.exec(refusal)[0]}\n`);
-  const printed = await succeeds("release --overwrite", "prod");
-  assert.match(printed, /offers nothing in a release without strip_beams/);
-  assert.equal(`${execFileSync("tar", ["xOf", "_build/all/shop-0.1.0.tar.gz", "beamgate.yml"], { cwd })}`, text(FILE));
+it("F-245: a release packs the file and keeps the specs, and fails if a service would offer nothing", async () => {
+  edit(cwd, "mix.exs", "copy/1]", "copy/1, :tar]");
+  assert.doesNotMatch(text("mix.exs") + (await succeeds("release", "prod")), /strip_beams/);
+  const packed = (name) => execFileSync("tar", ["xOf", "_build/all/shop-0.1.0.tar.gz", name], { cwd });
+  assert.equal(`${packed("beamgate.yml")}`, text(FILE));
+  const beam = packed("lib/shop-0.1.0/ebin/Elixir.Shop.Info.beam");
+  assert.match((beam[0] === 0x1f ? zlib.gunzipSync(beam) : beam).toString("latin1"), /Dbgi/);
 
   write(cwd, "lib/user.ex", "defmodule User do\ndefstruct [:id]\n@type t :: %User{}\nend");
   edit(cwd, "lib/shop/info.ex", "Beamgate.Service.caller()", "User.t()");

@@ -36,7 +36,7 @@ const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...O
 function writeProject(dir, deps = []) {
   // A copy of the runtime from conda-forge would not find its OpenSSL.
   const line = /releases: .*/.exec(block("install.md", "elixir", "Beamgate.Release"))[0];
-  const releases = fill(line, { myapp: "my_app", strip_beams: "include_erts: false, strip_beams" });
+  const releases = fill(line, { myapp: "my_app", "steps:": "include_erts: false, steps:" });
   const project = `[app: :my_app, version: "0.1.0", deps: [${[dependency(dir), ...deps].join(", ")}], ${releases}]`;
   write(dir, "mix.exs", `defmodule MyApp.MixProject do\n use Mix.Project\n def project, do: ${project}\nend\n`);
   if (!REAL) write(dir, "lib/json.ex", JSON_STAND_IN);

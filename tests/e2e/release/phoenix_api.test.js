@@ -148,7 +148,7 @@ function addPhones() {
   write(app.dir, "lib/shop_web/login.ex", fill(block("phones.md", "elixir"), changes));
   const file = yaml.load(fs.readFileSync(`${app.dir}/rel/beamgate.yml`, "utf8"));
   const more = yaml.load(block("phones.md", "yaml"));
-  for (const list of ["sockets", "services"]) more[list].unshift(file[list][0]);
+  more.sockets.unshift(file.sockets[0]);
   write(app.dir, "rel/beamgate.yml", yaml.dump({ ...file, ...more }));
 }
 

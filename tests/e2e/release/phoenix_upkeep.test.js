@@ -102,9 +102,10 @@ describe("a team's application", { skip }, () => {
 
   it("compiles and passes its tests after beamgate is removed", async () => {
     for (const text of ["rm rel/", "caller.ex", "post_api.ex"]) await app.succeeds(command(text, "install.md"));
-    for (const entry of [/\{:beamgate.*/, /beamgate: \[[^\]]*\],/, /"phx.server":.*/, /releases: \[[^]*?\n {6}\],/])
+    for (const entry of [/\{:beamgate.*/, /beamgate: \[[^\]]*\],/, /"phx.server":.*/, /releases: .*/])
       app.edit("mix.exs", entry, "");
     app.edit("lib/shop_web/endpoint.ex", /socket "\/api_socket".*\n.*\n.*/, "");
+    app.edit("lib/shop_web/endpoint.ex", "plug Beamgate.Files", "");
     app.edit("lib/shop_web/telemetry.ex", /.*beamgate.*\n/gi, "");
     app.edit("test/test_helper.exs", "Beamgate.Test.start!()", "");
     app.edit("lib/shop_web/user_auth.ex", /defp disconnect_previous_session[^]*?\n {2}end/, "");

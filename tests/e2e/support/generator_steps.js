@@ -28,6 +28,8 @@ function follow(project, file, instruction, code) {
   } else if (instruction.includes("|> renew_session")) {
     const [step, ...definition] = code.split("\n");
     edit(project, file, /( +\|> renew_session\(user\)[^]*?\n {2}end\n)/, `${step}\n$1${definition.join("\n")}`);
+  } else if (instruction.includes("above Plug.Parsers")) {
+    edit(project, file, "  plug Plug.Parsers", (found) => code + found);
   } else if (instruction.includes("metrics/0")) {
     const [logger, metric] = code.split("\n");
     edit(project, file, "def init(_arg) do\n", (found) => `${found}${logger}\n`);

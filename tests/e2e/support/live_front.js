@@ -13,6 +13,9 @@ const TANSTACK = ["react", "vue"].map((name) => `@tanstack/${name}-query@${proce
 const ENTRIES = { React: "main.tsx", Vue: "vue/main.ts", lists: "lists.ts" };
 const TYPE_CHECK = "--strict --noEmit --skipLibCheck --target es2022 --module preserve --jsx react-jsx";
 
+// Resolves with their folder, or with nothing after it has skipped the test.
+const installPackages = (t) => install.npm(t, "spa", ["vite", "vue@3", ...TANSTACK, ...TYPED_PACKAGES]);
+
 function sourceFiles(port, client) {
   const [api, rename] = [block(GUIDE, "ts", "// api.ts"), block(PAGE, "ts", "// rename.ts")];
   const components = ["posts.tsx", "feed.tsx", "upload.tsx"];
@@ -92,7 +95,7 @@ class FrontPage {
 class Front {
   // Resolves with nothing after it has skipped the test.
   static async start(t, { run, port, source }) {
-    const modules = await install.npm(t, "spa", ["vite", "vue@3", ...TANSTACK, ...TYPED_PACKAGES]);
+    const modules = await installPackages(t);
     if (!modules) return undefined;
     const front = Object.assign(new Front(), { run, cwd: `${run.dir}/front` });
     for (const [name, text] of Object.entries(sourceFiles(port, source))) write(front.cwd, name, text);
@@ -141,4 +144,4 @@ class Front {
   }
 }
 
-module.exports = { Front };
+module.exports = { Front, TYPE_CHECK, installPackages };

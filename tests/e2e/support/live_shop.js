@@ -15,7 +15,6 @@ const { startLine } = require("./till");
 const PAGE = "live.md";
 const GUIDE = "single-page.md";
 const NODES = "[old@127.0.0.1, new@127.0.0.1]";
-const MODULES = { posts: "PostAPI", front: "FrontAPI", crowd: "CrowdAPI", archive: "ArchiveAPI", feed: "FeedAPI" };
 const WAIT_MS = 300000;
 
 const fixture = (name) => fs.readFileSync(`${ROOT}/tests/data/live_shop/${name}`, "utf8");
@@ -33,7 +32,6 @@ class LiveShop extends GuideApp {
     const archive = fill(block(PAGE, "elixir", "ArchiveAPI"), hideSecrets);
     write(this.dir, "lib/manual.ex", posts + archive);
     write(this.dir, "lib/guide.ex", block(GUIDE, "elixir", "CsrfController") + block(GUIDE, "elixir", "FeedAPI"));
-    this.edit("lib/shop_web/endpoint.ex", "plug Plug.Parsers", `${/`(plug .*?)`/.exec(read(GUIDE))[1]}\n$&`);
     const routes = `${/`(get .*?)`/.exec(read(GUIDE))[1]}\nget "/crowd/:action", CrowdController, :run\n`;
     this.edit("lib/shop_web/router.ex", 'get "/", ', `${routes}$&`);
     // The pool keeps its size and its queue. The rest is as in production.
@@ -58,15 +56,12 @@ class LiveShop extends GuideApp {
 
   // No bound protects the pool. The users have the manual's rate limit.
   startGateway(port) {
-    const services = Object.entries(MODULES).map(
-      ([name, module]) => `{service: ${name}, module: ShopWeb.${module}, function: get_config, nodes: ${NODES}}`,
-    );
     const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: ${port}}
 admin: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${this.run.dir}/@PORT@.sock}
 applications: [{nodes: ${NODES}, endpoint: ShopWeb.Endpoint, pages: true}]
-services: [${services}]
+services: [{otp_app: shop, nodes: ${NODES}}]
 rate_limiter: {global_limits: [{key: user_id, max_requests: 200, window_ms: 60000}]}
 ${block(PAGE, "yaml")}`;
     return this.run.gateway(text);

@@ -155,7 +155,6 @@ class TeamsApp extends GuideApp {
     const name = path.join(this.dir, "rel/beamgate.yml"), file = yaml.load(fs.readFileSync(name, "utf8"));
     const [{ nodes }] = file.services, [{ channels }] = file.sockets;
     channels[0].functions.push("board/*");
-    file.services.push({ service: "board", module: "Shop.Projects", function: "get_config", nodes });
     const auth = [{ type: "remote", module: "ShopWeb.Phone", function: "connect", nodes, cache_ms: 600000 }];
     file.sockets.push({ path: "/phone", auth, channels });
     const more = { http_api: { path: "/api", socket: "/phone" }, requests: { scope_check_interval_ms: 500 } };

@@ -86,7 +86,6 @@ function addTickets(app) {
   app.edit(caller, /defp roles_of.*/, 'defp roles_of(user), do: if(user.email =~ ~r/^agent/, do: ["agent"], else: [])');
   app.edit(caller, "  defp find_user(nil), do: nil\n", `${connect}\n\n$&\n${find}`);
   app.edit("lib/shop/accounts.ex", "  ## Session\n", `${TOKENS}$&`);
-  app.edit("lib/shop_web/endpoint.ex", "  plug Plug.Parsers", "  plug Beamgate.Files\n$&");
   app.edit("assets/js/app.js", /$/, 'import "./tickets"\n');
   app.edit("test/shop_web/api/post_api_test.exs", "  defp as(", `${TEST}$&`);
   const withAllFunctions = (socket) => ({ ...socket, channels: [{ functions: ["*/*"], ...socket.channels[0] }] });
@@ -95,7 +94,6 @@ function addTickets(app) {
     ...file,
     ...more,
     sockets: [...file.sockets.map(withAllFunctions), ...more.sockets],
-    services: [...file.services, { ...file.services[0], service: "tickets", module: "ShopWeb.TicketAPI" }],
   }));
 }
 

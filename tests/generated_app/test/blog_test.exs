@@ -21,12 +21,14 @@ defmodule Shop.BlogTest do
 
   test "F-206: pulls share a scan of the sources, and types are read again only after a change" do
     for file <- Path.wildcard("lib/**/*.ex"), do: File.touch!(file, File.stat!(file, time: :posix).mtime - 5)
-    [] = Beamgate.Dev.Reloader.start(Beamgate.Project.services!([]), nil)
+    [] = Beamgate.Dev.Reloader.start(Beamgate.Project.service_finder!([]), nil)
     counted = [{Mix.Utils, :extract_files, 2}, {Shop.Blog, :get_config, 0}]
     for function <- counted, do: :erlang.trace_pattern(function, true, [:call_count])
 
     {us, _} =
-      :timer.tc(fn -> for _ <- 1..50, index <- 0..1, do: {:ok, [_ | _]} = Beamgate.Dev.Reloader.offer(index) end)
+      :timer.tc(fn ->
+        for _ <- 1..50, name <- [:names, "blog", "info"], do: {:ok, [_ | _]} = Beamgate.Dev.Reloader.offer(name)
+      end)
 
     assert [call_count: scans, call_count: 0] = Enum.map(counted, &:erlang.trace_info(&1, :call_count))
     assert scans <= 1 + div(us, 1_000_000)

@@ -14,7 +14,7 @@ defmodule Beamgate.Dev.ConfigTest do
 
   defp build(address, file) do
     place = %{address: address, port: 4000, admin_port: 9568, endpoint: Shop.Endpoint}
-    facts = Map.merge(place, %{name: :dev@host, cookie_file: "cookie", node_port: :epmd, services: []})
+    facts = Map.merge(place, %{name: :dev@host, cookie_file: "cookie", node_port: :epmd})
     with_io(:stderr, fn -> Beamgate.Dev.Config.build(facts, file) end)
   end
 

@@ -1,3 +1,3 @@
 sockets: [{path: /calls, auth: [{type: none}], channels: [{topic: "api:*"}]}]
 http_api: {path: /rpc}
-services: [{service: info, module: Site.Info, function: get_config, nodes: ["${BEAMGATE_NODE}"]}]
+services: [{otp_app: site, nodes: ["${BEAMGATE_NODE}"]}]

@@ -70,9 +70,7 @@ defmodule Beamgate.Gen.ElixirEdits do
     margin = margin(text, meta[:line])
 
     if String.length(margin) + 1 == meta[:column] do
-      above = text |> lines() |> Enum.take(meta[:line] - 1) |> Enum.reverse()
-      comments = Enum.take_while(above, &(&1 =~ ~r/\A\s*#/))
-      insert(text, meta[:line] - 1 - length(comments), indent(entry <> ",", margin))
+      above(text, meta[:line], indent(entry <> ",", margin))
     else
       splice(text, meta[:line], meta[:column], 0, entry <> ", ")
     end
@@ -86,6 +84,18 @@ defmodule Beamgate.Gen.ElixirEdits do
          [options | rest] <- Enum.drop_while(Source.statements(body), &(not session_options?(&1))),
          false <- Enum.any?(rest, &session_options?/1) do
       below(text, List.last([options | Enum.filter(rest, &match?({:socket, _, _}, &1))]), "\n" <> code)
+    else
+      _ -> :unsure
+    end
+  end
+
+  @doc "Adds code to an endpoint, above the plug of this name and its comments."
+  @spec add_plug(String.t(), module(), String.t(), String.t()) :: result()
+  def add_plug(text, endpoint, next, code) do
+    with {:ok, tree} <- Source.parse(text),
+         [body] <- module_bodies(tree, endpoint),
+         [meta] <- for({:plug, meta, [plug | _]} <- Source.statements(body), Macro.to_string(plug) == next, do: meta) do
+      {:ok, above(text, meta[:line], indent(code, margin(text, meta[:line])) <> "\n")}
     else
       _ -> :unsure
     end
@@ -149,6 +159,13 @@ defmodule Beamgate.Gen.ElixirEdits do
     for {:case, _, [{{:., _, [_, ^called]}, _, _}, [{_, clauses}]]} <- Macro.prewalker(tree),
         {:->, _, [[{:__block__, _, [{{_, _, [:ok]}, {:__block__, _, [{_, second}]}}]}], _]} <- clauses,
         do: second
+  end
+
+  # The line keeps the comments above it.
+  @spec above(String.t(), pos_integer(), String.t()) :: String.t()
+  defp above(text, number, code) do
+    comments = text |> lines() |> Enum.take(number - 1) |> Enum.reverse() |> Enum.take_while(&(&1 =~ ~r/\A\s*#/))
+    insert(text, number - 1 - length(comments), code)
   end
 
   @spec below(String.t(), Macro.t(), String.t()) :: result()

@@ -27,7 +27,8 @@ defmodule Beamgate.Gen.Fields do
 
   @typedoc """
   `written` has the fields that clients may write if the changeset casts them, with their types. Ecto does not update
-  those in `insert_only`. `owners` are the keys of scopes, and `foreign` the other foreign keys. `notes` say what is
+  those in `insert_only`. `owners` are the keys of scopes, and `foreign` the other foreign keys. `present` has those of
+  `read` that each stored record has, and `present_when_new` those that an insert returns too. `notes` say what is
   withheld from clients, and why.
   """
   @type t :: %{
@@ -36,6 +37,8 @@ defmodule Beamgate.Gen.Fields do
           owners: [atom()],
           foreign: [atom()],
           read: [atom()],
+          present: keyword(String.t()),
+          present_when_new: keyword(String.t()),
           written: keyword(String.t()),
           insert_only: [atom()],
           notes: [String.t()]
@@ -56,6 +59,12 @@ defmodule Beamgate.Gen.Fields do
     {hashes, written} = Enum.split_with(stored, &Secrets.hash?/1)
     insert_only = Enum.filter(written, &(&1 in dropped(schema, :updatable_fields)))
     virtual = schema.__schema__(:virtual_fields)
+    read = Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))])
+
+    present =
+      for name <- read -- [key],
+          Migrations.not_null?(columns, column(schema, name)),
+          do: {name, field_type(schema, name)}
 
     notes = [
       Enum.map(owners, &note([&1], "hidden because it identifies the owner")),
@@ -74,12 +83,27 @@ defmodule Beamgate.Gen.Fields do
       key_type: key_type(schema, key),
       owners: owners,
       foreign: foreign,
-      read: Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))]),
+      read: read,
+      present: present,
+      present_when_new: Enum.filter(present, fn {name, _} -> typed_when_new?(schema, columns, name) end),
       written: Enum.map(written, &{&1, field_type(schema, &1)}),
       insert_only: insert_only,
       notes: notes |> List.flatten() |> Enum.reject(&is_nil/1)
     }
   end
+
+  # An insert returns the struct as it was built. That lacks what the database has filled in, and has the schema's
+  # default as it was written, such as the number 0 for a decimal (F-8101).
+  @spec typed_when_new?(module(), [Migrations.change()], atom()) :: boolean()
+  defp typed_when_new?(schema, columns, field) do
+    case Map.get(schema.__struct__(), field) do
+      nil -> field in schema.__schema__(:autogenerate_fields) or Migrations.required?(columns, column(schema, field))
+      default -> is_struct(default) or not (field_type(schema, field) =~ "Decimal")
+    end
+  end
+
+  @spec column(module(), atom()) :: atom()
+  defp column(schema, field), do: schema.__schema__(:field_source, field)
 
   @doc "Returns the sentence that these fields are in this state, or nil if there are none."
   @spec note([atom()], String.t()) :: String.t() | nil

@@ -5,7 +5,7 @@ defmodule Beamgate.Gen.Migrations do
 
   alias Beamgate.Gen.Source
 
-  @typedoc "One `add` or `modify`."
+  @typedoc "One `add` or `modify`, or one column of `timestamps`."
   @type change :: {column :: atom(), type :: Macro.t(), options :: keyword(Macro.t())}
 
   @doc "Returns the changes of this table's columns, oldest first, under the names that they have today."
@@ -25,11 +25,7 @@ defmodule Beamgate.Gen.Migrations do
 
   @spec migrate(tables, String.t(), Macro.t(), [Macro.t()]) :: tables when tables: %{String.t() => [change()]}
   defp migrate(tables, table, _create_or_alter, [[do: block]]) do
-    changes =
-      for {verb, _, [column, type | options]} when verb in [:add, :add_if_not_exists, :modify] <-
-            Macro.prewalker(block),
-          do: {column, type, literal(options)}
-
+    changes = Enum.flat_map(Macro.prewalker(block), &changes/1)
     Map.update(tables, table, changes, &(&1 ++ changes))
   end
 
@@ -45,6 +41,24 @@ defmodule Beamgate.Gen.Migrations do
 
   defp migrate(tables, _table, _command, _arguments), do: tables
 
+  # A column that is added again keeps nothing of the one that was removed.
+  @spec changes(Macro.t()) :: [change()]
+  defp changes({:add, _, [column, type | options]}),
+    do: [{column, type, [null: true, default: nil, generated: nil] ++ literal(options)}]
+
+  defp changes({verb, _, [column, type | options]}) when verb in [:add_if_not_exists, :modify],
+    do: [{column, type, literal(options)}]
+
+  defp changes({:timestamps, _, arguments}) when is_list(arguments) do
+    options = literal(arguments)
+
+    for usual <- [:inserted_at, :updated_at],
+        column = Keyword.get(options, usual, usual),
+        do: {column, options[:type], [null: false] ++ options}
+  end
+
+  defp changes(_), do: []
+
   @doc "Returns each table and column that this column has been made to refer to."
   @spec references([change()], atom()) :: [{String.t(), atom()}]
   def references(changes, column) do
@@ -56,9 +70,17 @@ defmodule Beamgate.Gen.Migrations do
   @doc "Tells whether the database refuses a row without a value in this column."
   @spec required?([change()], atom()) :: boolean()
   def required?(changes, column) do
-    latest = for {^column, _, options} <- changes, option <- options, into: %{}, do: option
+    latest = latest_options(changes, column)
     latest[:null] == false and latest[:default] == nil and latest[:generated] == nil
   end
+
+  @doc "Tells whether each stored row has a value in this column."
+  @spec not_null?([change()], atom()) :: boolean()
+  def not_null?(changes, column), do: latest_options(changes, column)[:null] == false
+
+  @spec latest_options([change()], atom()) :: %{atom() => Macro.t()}
+  defp latest_options(changes, column),
+    do: for({^column, _, options} <- changes, option <- options, into: %{}, do: option)
 
   @spec without_rollback(Macro.t()) :: Macro.t()
   defp without_rollback(tree),

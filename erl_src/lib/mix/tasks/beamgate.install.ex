@@ -7,7 +7,8 @@ defmodule Mix.Tasks.Beamgate.Install do
 
   `mix beamgate.gen.api Blog.Post` does this too, and then exposes that schema. The task writes:
 
-    * `rel/beamgate.yml` - configures the gateway in development, tests and the release. HTTP and MCP stay off.
+    * `rel/beamgate.yml` - configures the gateway in development, tests and the release. It serves each of your
+      modules that uses `Beamgate.Service`. HTTP and MCP stay off.
     * `lib/my_app_web/channels/api_socket.ex` - a socket that takes the caller from the session.
     * `lib/my_app/accounts/caller.ex` - turns that caller into your scope. Without `mix phx.gen.auth`, you fill in one
       function, and until then everybody is a guest.

@@ -16,14 +16,14 @@ defmodule Beamgate.Gen.ConfigStepsTest do
   sockets:
     - {path: /admin_socket, channels: [{topic: "api:*", functions: ["audits/*"]}]}
   #{@socket}services:
-    - {service: "blog", module: Blog}
+    - {otp_app: shop}
   """
 
-  # Adds the service `posts`. Returns the file's path, and the steps that are printed.
+  # Adds the service `posts` to a project that has `blog`. Returns the file's path, and the steps that are printed.
   defp add_posts(dir, text, login \\ @users) do
     path = Path.join(dir, "beamgate.yml")
     File.write!(path, text)
-    take = fn -> %{file: path} |> ConfigSteps.all(login, [%{name: "posts", module: Posts}]) |> Step.take(:edit) end
+    take = fn -> %{file: path, name: :shop} |> ConfigSteps.all(login, ["posts"], ["blog"]) |> Step.take(:edit) end
     {left, _} = with_io(take)
     {path, Enum.map(left, & &1.code)}
   end
@@ -50,14 +50,28 @@ defmodule Beamgate.Gen.ConfigStepsTest do
         {"single quotes", ~s("), "'"},
         {"a list on several lines", ~s(["blog/*"]), ~s([\n      "blog/*" # public\n    ])},
         {"block lists", @channels, "    channels:\n    - topic: api:*\n      functions:\n      - blog/* # public\n"},
-        {"no last line end", "Blog}\n", "Blog}"},
-        {"the module under another key", "auth: [{type: application}]", "auth: [{type: remote, module: Posts}]"}
+        {"no last line end", "shop}\n", "shop}"}
       ] do
     test "F-7350: a service is added to a file with #{name}", %{tmp_dir: dir} do
       assert {path, []} = add_posts(dir, usual_with(unquote(old), unquote(new)))
       assert lists(path) == [["audits/*"], ["blog/*", "posts/*"]]
-      assert [_, %{"service" => "posts"}] = ConfigFile.whole!(path)["services"]
+      assert ConfigFile.whole!(path)["services"] == [%{"otp_app" => "shop"}]
     end
+  end
+
+  test "F-7350: a file that lists its services goes on serving only those", %{tmp_dir: dir} do
+    text = usual_with("{otp_app: shop}", "{service: news, module: News}")
+    assert {path, [~s(- {otp_app: shop, nodes: ["${BEAMGATE_NODE}"]})]} = add_posts(dir, text, @staff)
+    assert [%{"service" => "news"}] = ConfigFile.whole!(path)["services"]
+    assert {_, []} = add_posts(dir, usual_with("{otp_app: shop}", "{service: posts, module: Posts}"))
+  end
+
+  test "F-5604: a second login limits the first to the services that the file has served", %{tmp_dir: dir} do
+    open = usual_with(~s(, functions: ["blog/*"]), "")
+    assert {path, []} = add_posts(dir, open <> "  - {service: news, module: News}\n", @staff)
+    assert lists(path) == [["audits/*"], ["news/*", "blog/*"], ["posts/*"]]
+    assert {path, [_]} = add_posts(dir, String.replace(open, "otp_app: shop", "service: news"), @staff)
+    assert lists(path) == [["audits/*"], ["news/*"], ["posts/*"]]
   end
 
   test "F-7350: only the channel that the client joins gets the service", %{tmp_dir: dir} do
@@ -88,7 +102,7 @@ defmodule Beamgate.Gen.ConfigStepsTest do
     {{path, left}, warning} = with_io(:stderr, fn -> add_posts(dir, text, @staff) end)
     assert File.read!(path) == text
     assert warning =~ ~r/beamgate.yml:\d: not YAML/
-    assert ["functions: " <> _, "- path: /staff_socket" <> _, ~s("posts/*"), "- {service: \"posts\"" <> _] = left
+    assert ["functions: " <> _, "- path: /staff_socket" <> _, ~s("posts/*"), "- {otp_app: shop" <> _] = left
   end
 
   test "F-5604: a second login limits each channel of the first", %{tmp_dir: dir} do
