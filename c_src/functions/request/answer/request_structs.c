@@ -464,16 +464,30 @@ void encoding_note_structs(const struct request *r)
     lasting_config(r)->encoding_calls_left = CALLS_AFTER_STRUCTS;
 }
 
+static bool client_wants_terms(const struct request *r)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    return client->wants_terms && client->wants_terms(client->ctx, r->channel);
+}
+
+static bool service_reads_result(const struct request *r)
+{
+    return r->fc->after_execute.present || r->fc->result_encoder.present;
+}
+
 static bool can_take_json(const struct request *r)
 {
-    const struct gateway_options *o = &r->gw->o;
-    bool wants_terms = o->client.wants_terms && o->client.wants_terms(o->client.ctx, r->channel);
-    return o->max_packet_bytes > PACKET_OVERHEAD && !wants_terms;
+    return r->gw->o.max_packet_bytes > PACKET_OVERHEAD && !client_wants_terms(r);
+}
+
+bool encoding_keeps_structs(const struct request *r)
+{
+    return r->fc->exposure != NOT_EXPOSED && !request_has_stream(r) && (service_reads_result(r) || client_wants_terms(r));
 }
 
 static bool suits_call(const struct request *r)
 {
-    bool shows_term = r->fc->after_execute.present || r->fc->result_encoder.present;
+    bool shows_term = service_reads_result(r);
     bool may_be_repeated = r->fc->retry_mode != RETRY_NONE || is_on(r->gw->o.set.fallback_on_exit);
     return !shows_term && !may_be_repeated && !request_has_stream(r) && answer_is_heard(r) && can_take_json(r);
 }

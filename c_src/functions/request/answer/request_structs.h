@@ -59,6 +59,10 @@ int encoding_take_description(const struct request *r, struct slice changeset, s
  * being encoded. */
 bool encoding_is_pending(const struct request *r, struct slice value);
 
+/* Returns whether an exposed function's wrapper must leave the dates of its result as structs, because a hook, an
+ * encoder or a caller by rpc reads the term (F-7603). */
+bool encoding_keeps_structs(const struct request *r);
+
 /* Returns whether the request is a stream whose producer should encode the items itself (E-2364). */
 bool encoding_suits_stream(const struct request *r);
 /* Appends the map entry of request_info that asks a stream's producer to encode its items. */
