@@ -16,13 +16,15 @@ const { random } = require("../support/attack");
 const { awaitTypes } = require("../support/descriptions");
 const desk = require("../support/helpdesk");
 const { read } = require("../support/http_client");
+const { threshold } = require("../support/thresholds");
 const { compileClient } = require("../support/till");
 
 const [NEAR, FAR] = [desk.HOST, "far.example"];
 const BYTES = crypto.createHash("shake256", { outputLength: 600_000 }).update("a file").digest();
 const LINE = `${"x".repeat(999)}\n`;
 const SEED = Number(process.env.SEED ?? 1);
-const [INLINE_BYTES, ONE_WRITE_BYTES] = [65_536, 256_000];
+const INLINE_BYTES = threshold("files/upload.ex", "@inline_bytes");
+const ONE_WRITE_BYTES = threshold("files/download.ex", "@small_bytes");
 const CLIENT = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
 
 let run, near, far, gateway, withWorkers;
@@ -190,6 +192,8 @@ it(`gives drawn downloads the same bytes and errors by each way (seed ${SEED}) (
     assert.deepEqual([status, digest, headers["content-length"]], [200, desk.digestOf(bytes), `${size}`]);
     assert.equal((await byEachWay({ kind: "binary", text: "x", count: size }))[1], desk.digestOf("x".repeat(size)));
   }
+  for (const count of sizesAround(threshold("files/transfer.ex", "@gather_bytes"), r))
+    assert.equal((await byEachWay({ kind: "lines", text: "x", count }))[1], desk.digestOf("x".repeat(count)));
   for (const text of ["no such file", "."]) assert.equal((await byEachWay({ kind: "file", text }))[0], 500);
   await noFileIsLeft();
 });

@@ -112,6 +112,18 @@ defmodule Helpdesk do
   def leak_own(%{} = caller), do: leak_own(own_token(caller))
   def leak_own(token), do: Map.fetch!(%{token: token}, :exporter)
 
+  ## Results that a test has stored
+
+  @spec stored(non_neg_integer) :: term
+  @expose allow: :any_authenticated
+  def stored(key), do: :ets.lookup_element(__MODULE__, key, 2)
+
+  @spec stored_with_hook(non_neg_integer) :: term
+  @expose allow: :any_authenticated, after_execute: {__MODULE__, :unchanged}
+  def stored_with_hook(key), do: stored(key)
+
+  def unchanged(_request, _config, _response), do: :ok
+
   ## Spans
 
   @spec log_in(String.t(), String.t(), 1..5) :: {:ok, map} | {:error, :not_found}
