@@ -46,6 +46,8 @@ test_gen_api() {
     export PHOENIX_GEN_API=compare
     [ -z "${RECORD:-}" ] || PHOENIX_GEN_API=record
     compile tests/gen_api phoenix-gen-api
+    e2e drawn_calls
+    [ -z "${SEED:-}" ] || return 0
     e2e gen_api gen_api_guide moving_guide import_guards import_pushes import_routes call_life overload lost_packets
 }
 
