@@ -113,6 +113,7 @@ const clusterSettings = (place) => ({
     { otp_app: "sessions", nodes: nodesNamed("s1", "s2") },
     podService(),
     { service: "helpdesk", nodes: nodesNamed("desk"), module: "Helpdesk", function: "get_config" },
+    { service: "single", nodes: nodesNamed("single"), module: "SoakSingle", function: "get_config" },
   ],
   applications: [
     {

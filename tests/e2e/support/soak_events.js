@@ -14,6 +14,7 @@ const { describe } = require("./soak_ledger");
 const { sendPastLimits } = require("./soak_limits");
 const { pause } = require("./soak_pace");
 const { compareGateways } = require("./soak_pods");
+const { restartSingleNode } = require("./soak_single");
 const { metricsOf } = require("./soak_world");
 
 const rpc = (module, name, args = "") => `:rpc.call(gw, ${module}, :${name}, [${args}], 5000)`;
@@ -212,6 +213,7 @@ const RARE = {
     return visit(world, r, gateway, { lifeS: 2 ** tries }, (client) => interruptStreams(world, client, () => {}));
   },
   "a node is killed, and boots slowly": killNode,
+  "a service's only node stops and boots slowly": restartSingleNode,
   "gateways with different DNS answers get the same calls": compareGateways,
   "a node of the application stops in order under writers": (world) => onApplication(world, deployUnderWriters),
   "a node of the application ends its channels, or dies": (world, r) =>

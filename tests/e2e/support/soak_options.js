@@ -53,7 +53,7 @@ const DRAWN = {
   "push.reject_downgrades": SWITCH,
   "push.snapshot_file": [({ dir, name }) => `${dir}/${name}.pushed`, DEFAULT],
   "security.mfa_allowlist": [
-    ["SoakService", "SoakService.Marked", "SoakService.Team", "SessionService", "PodService", "Helpdesk"],
+    ["SoakService", "SoakService.Marked", "SoakService.Team", "SoakSingle", "SessionService", "PodService", "Helpdesk"],
     DEFAULT,
   ],
   "presence[].fetch": SWITCH,

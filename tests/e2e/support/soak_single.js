@@ -6,6 +6,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { eventually, sleep } = require("../harness");
 const { Client } = require("./soak");
+const { LONG_MS } = require("./soak_config");
 const { describe } = require("./soak_ledger");
 
 const NAMES = ["echo", "echo_async", "echo_none", "asked", "before", "stream"];
@@ -67,11 +68,12 @@ async function restartSingleNode(world, r) {
     const served = NAMES.flatMap((name, i) => callers[i].map((client) => callUntilServed(client, name)));
     await Promise.all([...served, world.startNode("single")]);
     const ranTooEarly = fs.existsSync(tooEarly) ? [...new Set(fs.readFileSync(tooEarly, "utf8").match(/\S+/g))] : [];
-    const refusedTooLate = promised.filter((q) => q.error).map(describe);
+    const mayTimeOutInQueue = (q) => q.gateway.settings.requests.queue_timeout_ms < LONG_MS;
+    const refusedTooLate = promised.filter((q) => q.error && !mayTimeOutInQueue(q)).map(describe);
     assert.deepEqual({ ranTooEarly, refusedTooLate }, { ranTooEarly: [], refusedTooLate: [] });
 
     const mayBeLost = ({ gateway }) => Date.now() > stoppedAt + OUTAGE_MS || (gateway.hasWorkers && wasWorkerKilled());
-    const owed = promised.filter((q) => !mayBeLost(q));
+    const owed = promised.filter((q) => !q.error && !mayBeLost(q));
     const hasRun = (q) => ledger.runs()[q.number] || (q.gateway.hasWorkers && wasWorkerKilled());
     await eventually(() => owed.every(hasRun), "the acknowledged calls run");
     return hasWitness;

@@ -73,12 +73,12 @@ class World {
     const { nodes } = this;
     this.boots = new Boots(this.run);
     nodes.pages = await pages.startNode(this.run, "pages", SMALL_VM); // The first may have to compile the stand-in.
-    await Promise.all(["steady", "s1", "s2", "s3", "deployed", "app1"].map((name) => this.startNode(name)));
+    await Promise.all(["steady", "s1", "s2", "s3", "deployed", "single", "app1"].map((name) => this.startNode(name)));
     for (const name of ["desk", "front"]) {
       nodes[name] = await startDesk(this.run, name, SMALL_VM);
       await nodes[name].run("Logger.configure(level: :critical)");
     }
-    await this.boots.prepareSlow("s3", nodes.steady);
+    for (const name of ["s3", "single"]) await this.boots.prepareSlow(name, nodes.steady);
     const spares = ["deployed", "app2", "app2", "news", "guest"]; // Two kinds of event end app2.
     await Promise.all([this.startNode("app2"), ...spares.map((name) => this.boots.prepare(name))]);
     await startPods(this.run);
