@@ -1,6 +1,7 @@
 /*
  * sim_writes.c: a client writes to a database by `none` and `sync` calls, while the one node of its service restarts
- * and its link breaks (E-174, E-175). The node needs time to boot, and calls that run together end in any order.
+ * and its link breaks (E-174, E-175). The node needs time to boot, and must get no call meanwhile. Calls that run
+ * together end in any order.
  *
  * The client waits for each reply, and then for longer than a call takes. So with the gateway alone in its way, a get
  * finds the last put that was acknowledged, and each such put runs once. No call is running when a node or link ends.
@@ -68,10 +69,7 @@ static struct slice take_term(struct buf *text, struct buf *out)
 static enum call_outcome work(struct database *db, struct slice args, struct buf *text)
 {
     int64_t value = 0;
-    if (db->shop->phase == BOOTING) {
-        buf_puts(text, ":noproc");
-        return CALL_EXIT;
-    }
+    sim_rule(db->w.s, db->shop->phase != BOOTING, "a call reaches %s during its short boot", db->shop->name);
     assert_always(term_as_int(args, &value));
     sim_trace(db->w.s, "%s runs %lld", db->shop->name, (long long)value);
     db->stored = value ? (uint32_t)value : db->stored;

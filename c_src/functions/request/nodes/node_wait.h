@@ -130,8 +130,8 @@ uint64_t node_wait_deadline_us(const struct request *r);
 /* Returns whether the request should wait for another node that is almost ready, rather than use this node now
  * (E-2215). */
 bool node_wait_is_better_than(const struct request *r, struct slice node);
-/* Returns whether a call that is not acknowledged yet would have to wait for a booting node, while too much capacity is
- * in use to let it wait. */
+/* Returns whether a call that is not acknowledged yet would have to wait for a node or its boot, while too much
+ * capacity is in use to let it wait. */
 bool node_wait_lacks_room(const struct request *r);
 /* Returns whether the call would have to wait: for a usable node, for a node's boot, or for its client's earlier
  * calls. */

@@ -696,6 +696,23 @@ static void a_call_without_room_to_wait_is_refused_before_its_acknowledgement(vo
     assert_int_equal(lost(), 0);
 }
 
+static void so_is_one_without_room_to_wait_for_any_node(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    is_down('a');
+    for (unsigned key = 1; key <= 6; key++)
+        ask_for(key);
+    pass_ms(LINK_MS);
+    assert_int_equal(lost(), 0);
+    assert_int_equal(refusals(), 2);
+    has_started('a');
+    for (char key[] = "1"; key[0] <= '4'; key[0]++) {
+        running_are(key);
+        end_one();
+    }
+}
+
 /* ---- a stop ---- */
 
 static void a_stop_gives_calls_without_a_node_two_seconds(void **state)
@@ -980,6 +997,8 @@ int main(void)
         RIG_TEST(at_its_deadline_a_call_goes_to_the_booting_node),
         cmocka_unit_test_setup_teardown(a_call_without_room_to_wait_is_refused_before_its_acknowledgement,
                                         setup_with_short_queue, rig_teardown),
+        cmocka_unit_test_setup_teardown(so_is_one_without_room_to_wait_for_any_node, setup_with_short_queue,
+                                        rig_teardown),
         RIG_TEST(a_stop_gives_calls_without_a_node_two_seconds),
         RIG_TEST(a_stop_ends_catching_up_and_shortens_the_wait_for_a_boot),
         RIG_TEST(a_node_is_unknown_from_the_moment_that_its_link_is_closed),

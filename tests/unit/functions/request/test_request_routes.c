@@ -384,9 +384,11 @@ static void calls_of_a_dead_service_leave_most_of_the_queue_to_others(void **sta
     set_unlinked('b', false);
     for (unsigned i = 0; i < usual.set.async_queue / 2; i++) {
         ask_for(i);
-        free(world.frame[--world.frames]);
+        while (world.frames > 0)
+            free(world.frame[--world.frames]);
     }
     assert_in_range(gateway_in_flight(world.gw), 1, usual.set.async_queue / 4);
+    assert_int_equal(world.metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST], 0); /* The others were refused. */
 }
 
 /* E-247: the draws are those of the nodes in turn, so only the comparison can give one node more than half. */
