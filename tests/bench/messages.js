@@ -1,12 +1,14 @@
-// `make bench ONLY=messages`: large and typed messages by HTTP, and files, beside a controller on the application's own
-// port. The argument is the start script of the release of tests/bench/blog. BASELINE=program measures that
-// gateway too. CASE=pattern chooses rows, and PUBLISH=1 rewrites them in the documents. ROUNDS=5
+// `make bench ONLY=messages`: large and typed messages by HTTP, refused forms and files, beside a controller on the
+// application's own port, and ordered calls beside a channel there. The argument is the start script of the release of
+// tests/bench/blog. BASELINE=program measures that gateway too.
+// CASE=pattern chooses rows, and PUBLISH=1 rewrites them in the documents. ROUNDS=5
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { freePort } = require("../e2e/harness");
 const rig = require("./call_rig");
 const { cpuUs, inTurns, isWanted, peakKb, reportCost, untilIdle } = require("./costs");
+const { startPipeline } = require("./pipeline");
 const { startPosters } = require("./posters");
 const { TRANSFERS, startTransfers } = require("./transfers");
 
@@ -38,9 +40,16 @@ const WORKLOADS = [
   ["an argument of # tagged maps", "take_payments", (n) => ({ payments: times(n, payment) }), 0.9, LISTS],
   ["a permission callback with # maps", "take_permitted", (n) => ({ lines: times(n, line) }), null, LISTS],
   ["a result of # computed floats", "floats", (count) => ({ count }), 0.75, [[20, 3000], [5000, 400]]],
-  ["a result of # maps with a datetime", "times", (count) => ({ count }), null, [[20, 3000], [2000, 160]]],
+  ["a result of # maps with two datetimes", "times", (count) => ({ count }), 0.5, [[20, 3000], [700, 400]]],
 ];
-const FILES = [["10 KB", 10 * KB, 800], ["10 MB", 10000 * KB, 16]];
+// The number of a form's lines, which have two errors each, the calls in a round, and the budget.
+const FORMS = [[0, 3000, 0.75], [40, 600, 1.6]];
+// A file's size in words and in bytes, the transfers in a round, and the budget.
+const FILES = {
+  upload: [["3 KB", 3 * KB, 800, 1.3], ["40 KB", 40 * KB, 800, 1.8], ["10 MB", 10000 * KB, 16]],
+  download: [["3 KB", 3 * KB, 800, 1.5], ["300 KB", 300 * KB, 800, 1.5], ["25 MB", 25000 * KB, 32, 1.3]],
+};
+const UNDER_WAY = 20;
 
 async function startBlog(run) {
   const port = await freePort();
@@ -68,23 +77,46 @@ async function costOfLoad(processes, clients, calls) {
 }
 
 // Returns the CPU time of these processes for one POST to the first, and the answer.
-async function costOfPost(processes, tokens, { name, args, calls }) {
-  const posters = await startPosters(processes[0].port, `/api/messages/${name}`, tokens, args);
+async function costOfPost(processes, tokens, { name, args, calls, status }) {
+  const posters = await startPosters(processes[0].port, `/api/messages/${name}`, tokens, args, status);
   return { us: await costOfLoad(processes, posters, calls), json: posters.json };
 }
 
 // On both sides, the bytes go to the application's own port.
 async function measureFiles(run, gateway, blog) {
   for (const [direction, { exposed, controller }] of Object.entries(TRANSFERS))
-    for (const [size, length, count] of FILES) {
+    for (const [size, length, count, budget] of FILES[direction]) {
       const what = `CPU to ${direction} a file of ${size}`, bytes = Buffer.alloc(length, "A line of text. ");
       if (!isWanted(what)) continue;
       fs.writeFileSync(`${run.dir}/${length}.bin`, bytes);
       const cost = (processes, transfer) => () =>
         costOfLoad(processes, startTransfers(processes[0].port, blog.tokens, transfer, bytes), count);
       const rounds = await inTurns(cost([gateway, blog], exposed), cost([blog], controller));
-      reportCost(what, "controller", rounds, null, "µs");
+      reportCost(what, "controller", rounds, budget, "µs");
     }
+}
+
+async function measureForms(gateway, blog) {
+  for (const [lines, calls, budget] of FORMS) {
+    const what = `CPU for a changeset with ${3 + 2 * lines} errors`;
+    if (!isWanted(what)) continue;
+    const order = { title: "a", discount: 100, lines: times(lines, () => ({ sku: "", count: 0 })) };
+    const post = { name: "take_order", args: { order }, calls, status: 422 };
+    const cost = (processes) => costOfPost(processes, blog.tokens, post);
+    const rounds = await inTurns(() => cost([gateway, blog]), () => cost([blog]));
+    for (const [ours, control] of rounds) assert.deepEqual(ours.json.details, control.json.errors);
+    reportCost(what, "controller", rounds.map((round) => round.map(({ us }) => us)), budget, "µs");
+  }
+}
+
+async function measureOrder(gateway, blog) {
+  for (const [name, kind] of [["write", "ordered writes"], ["read", "calls with `read_only`"]]) {
+    const what = `CPU for a call, one client with ${UNDER_WAY} ${kind} under way`;
+    if (!isWanted(what)) continue;
+    const cost = (processes) => async () =>
+      costOfLoad(processes, await startPipeline(processes[0].port, blog.tokens[0], name, UNDER_WAY), 8000);
+    reportCost(what, "channel", await inTurns(cost([gateway, blog]), cost([blog])), null, "µs");
+  }
 }
 
 async function measureAll(gateway, blog) {
@@ -106,7 +138,9 @@ rig.measure(async (run) => {
   console.log(`messages: CPU of gateway and node, ${CLIENTS} busy clients, medians of ${rig.ROUNDS} rounds\n`);
   const gateway = await startGateway(run, "gateway");
   await measureAll(gateway, blog);
+  await measureForms(gateway, blog);
   await measureFiles(run, gateway, blog);
+  await measureOrder(gateway, blog);
   if (!process.env.BASELINE) return;
   console.log("\nThe same with the program of BASELINE:\n");
   delete process.env.PUBLISH;

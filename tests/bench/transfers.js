@@ -10,6 +10,7 @@ async function sizeOf(response) {
   return size;
 }
 
+const INLINE_BYTES = 65536; // as in the generated client
 const FORM_HEAD = '--edge\r\nContent-Disposition: form-data; name="file"; filename="file.bin"\r\n\r\n';
 
 // Each of these makes one transfer, and resolves with the count of the bytes that have arrived.
@@ -17,6 +18,7 @@ const TRANSFERS = {
   upload: {
     async exposed({ ask, call }, bytes) {
       const file = { name: "file.bin", type: "application/octet-stream", size: bytes.length };
+      if (bytes.length <= INLINE_BYTES) return call("take_file", { file: { ...file, data: bytes.toString("base64") } });
       const { details } = await call("take_file", { file });
       const receipt = await text(await ask("PUT", details.upload_url, [bytes]));
       return call("take_file", { file: { ...file, receipt } });

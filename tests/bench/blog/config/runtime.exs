@@ -19,4 +19,5 @@ config :blog, Blog.Endpoint,
   http: [ip: {127, 0, 0, 1}, port: port],
   url: [host: "127.0.0.1", port: port],
   secret_key_base: String.duplicate("0123456789abcdef", 4),
+  pubsub_server: Blog.PubSub,
   server: true

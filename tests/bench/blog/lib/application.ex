@@ -8,7 +8,10 @@ defmodule Blog.Application do
   def start(_type, _args) do
     :persistent_term.put(:users, Enum.map(1..50, &user/1))
     repos = if System.get_env("BLOG_DATABASE"), do: [Repo], else: []
-    started = Supervisor.start_link([Blog.Endpoint | repos], strategy: :one_for_one)
+
+    started =
+      Supervisor.start_link([{Phoenix.PubSub, name: Blog.PubSub}, Blog.Endpoint | repos], strategy: :one_for_one)
+
     if repos != [], do: store(Blog.posts(50))
     IO.puts(["tokens" | for(n <- 1..64, do: [" ", Phoenix.Token.sign(Blog.Endpoint, "user socket", "user#{n}")])])
     started

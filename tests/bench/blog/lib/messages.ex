@@ -38,7 +38,23 @@ defmodule Blog.Messages do
 
   @spec times(pos_integer) :: [map]
   @expose allow: :any_authenticated
-  def times(count), do: for(n <- 1..count, do: %{id: n, at: %{~U[2026-03-01 10:00:00Z] | minute: rem(n, 60)}})
+  def times(count) do
+    for n <- 1..count, at = %{~U[2026-03-01 10:00:00Z] | minute: rem(n, 60)} do
+      %{id: n, title: "Title #{n}", inserted_at: at, updated_at: %{at | hour: 11}}
+    end
+  end
+
+  @spec take_order(map) :: :ok | {:error, Ecto.Changeset.t()}
+  @expose allow: :any_authenticated
+  def take_order(order), do: with({:ok, _} <- Blog.Order.check(order), do: :ok)
+
+  @spec write(String.t()) :: String.t()
+  @expose allow: :any_authenticated
+  def write(text), do: text
+
+  @spec read(String.t()) :: String.t()
+  @expose allow: :any_authenticated, read_only: true
+  def read(text), do: text
 
   @spec take_file(Plug.Upload.t()) :: non_neg_integer
   @expose allow: :any_authenticated, max_bytes: [file: 100_000_000]
@@ -72,11 +88,16 @@ defmodule Blog.MessageController do
   def show(conn, params) do
     ["Bearer " <> token] = get_req_header(conn, "authorization")
     {:ok, _user} = Phoenix.Token.verify(conn, "user socket", token)
-    json(conn, answer(params))
+
+    case answer(params) do
+      {:error, changeset} -> conn |> put_status(422) |> json(%{errors: Blog.Order.messages(changeset)})
+      result -> json(conn, result)
+    end
   end
 
   @spec answer(map) :: term
   defp answer(%{"text" => text}), do: Messages.take_text(text)
+  defp answer(%{"order" => order}), do: Messages.take_order(order)
   defp answer(%{"lines" => lines}), do: Messages.take_lines(for line <- lines, do: cast!(line, @line))
 
   defp answer(%{"payments" => all}),

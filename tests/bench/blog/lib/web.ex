@@ -29,6 +29,8 @@ defmodule Blog.Endpoint do
   @moduledoc false
   use Phoenix.Endpoint, otp_app: :blog
 
+  socket "/verified", Blog.Socket
+
   plug Plug.RequestId
   plug Beamgate.Files
   plug Plug.Parsers, parsers: [:json, {:multipart, length: 100_000_000}], json_decoder: Jason
