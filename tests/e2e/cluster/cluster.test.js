@@ -1,12 +1,13 @@
 // The gateway as a member of the cluster, seen from real BEAM nodes: what 08 §3 says that a node may do to another, and
 // the checks D-01..D-17 that can be seen from outside. Elixir runs on the node; inspect() shows what it got.
 // @all-watchers
+// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually, sleep } = require("../harness");
+const { Run, TIMED, config, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, svc, peer;
@@ -69,7 +70,8 @@ describe("connecting", () => {
     assert.equal(await peer.run(code, 30000), "%{pong: 100}");
   });
 
-  it("stays up when idle for longer than the tick time (D-06)", async () => {
+  const NEEDS_TICKS = { skip: !TIMED && "its node must tick in time: TIMED=1" };
+  it("stays up when idle for longer than the tick time (D-06)", NEEDS_TICKS, async () => {
     const ticking = await run.beam("ticking", { flags: "-kernel net_ticktime 4" });
     await ticking.run(`Node.ping(${GW}); :net_kernel.monitor_nodes(true, [node_type: :all, nodedown_reason: true])`);
     const down = `receive do {:nodedown, _, info} -> info after 7000 -> :up end`;

@@ -17,14 +17,30 @@ static int start(void **state)
     epmd_test_port = free_port();
     snprintf(text, sizeof(text), "%u", epmd_test_port);
     setenv("ERL_EPMD_PORT", text, 1);
+    return 0;
+}
+
+/* A test that has failed leaves its nodes running and their names registered, so each has an epmd of its own. */
+static int start_epmd(void **state)
+{
+    (void)state;
     epmd_pid = epmd_start(epmd_test_port, "127.0.0.1");
     return 0;
 }
 
+static int stop_nodes(void **state)
+{
+    (void)state;
+    erl_stop_all();
+    end_process(epmd_pid, SIGTERM);
+    return 0;
+}
+
+#define ERL_TEST(f) cmocka_unit_test_setup_teardown(f, start_epmd, stop_nodes)
+
 static int stop(void **state)
 {
     (void)state;
-    end_process(epmd_pid, SIGTERM);
     certs_remove(&certs);
     return 0;
 }
@@ -281,10 +297,10 @@ static void a_flood_of_large_messages_passes(void **state) /* D-09 */
     tls_context_free(t);
 }
 
-/* Four ticks without a word are the end, so for as long as this lasts both sides must tick and hear the other's. */
-static void an_idle_link_ticks_both_ways(void **state) /* D-06 */
+/* Four ticks without a word are the end, so for as long as the link is idle both sides must tick and hear the other's.
+ * A frozen node is then given up. */
+static void idle_and_freeze(unsigned idle_ms)
 {
-    (void)state;
     struct rig r;
     rig_init(&r);
     struct tls_context *t = tls("node", "ca", TLS_1_2);
@@ -296,12 +312,14 @@ static void an_idle_link_ticks_both_ways(void **state) /* D-06 */
     rig_start_with(gw, &o);
     rig_until(&r, 5000, cluster_registered(gw->cluster));
     struct erl e = erl_tls("svc@127.0.0.1", "node", "ca", "'tlsv1.3'");
-    assert_string_equal(erl_eval(&r, &e, "net_kernel:set_net_ticktime(4, 0)"), "change_initiated");
+    if (idle_ms)
+        assert_string_equal(erl_eval(&r, &e, "net_kernel:set_net_ticktime(4, 0)"), "change_initiated");
     assert_string_equal(erl_eval(&r, &e, "net_kernel:connect_node('gw@127.0.0.1')"), "true");
-    rig_run(&r, 7000);
-    assert_int_equal(gw->downs, 0);
-    assert_string_equal(erl_eval(&r, &e, "nodes(hidden)"), "['gw@127.0.0.1']");
-    /* A frozen one is given up. */
+    if (idle_ms) {
+        rig_run(&r, idle_ms);
+        assert_int_equal(gw->downs, 0);
+        assert_string_equal(erl_eval(&r, &e, "nodes(hidden)"), "['gw@127.0.0.1']");
+    }
     kill(e.pid, SIGSTOP);
     rig_until(&r, 9000, gw->downs == 1);
     assert_string_equal(gw->last_reason, "net_tick_timeout");
@@ -309,6 +327,22 @@ static void an_idle_link_ticks_both_ways(void **state) /* D-06 */
     erl_stop(&e, SIGKILL);
     rig_fini(&r);
     tls_context_free(t);
+}
+
+static void an_idle_link_ticks_both_ways(void **state) /* D-06 */
+{
+    (void)state;
+    if (!unit_is_timed()) {
+        print_message("skip: its nodes must tick in time: TIMED=1 make unit\n");
+        skip();
+    }
+    idle_and_freeze(7000);
+}
+
+static void a_frozen_node_is_given_up(void **state) /* D-06 */
+{
+    (void)state;
+    idle_and_freeze(0);
 }
 
 /* Whichever side sees what is wrong, there is no link, and a stranger's certificate never gets in. */
@@ -345,11 +379,12 @@ int main(void)
         cmocka_unit_test(what_was_queued_arrives_before_the_end),
         cmocka_unit_test(tls_and_plain_do_not_meet), /* reads lines of which the log has only so many */
         cmocka_unit_test(strangers_are_refused_with_a_reason),
-        cmocka_unit_test(erl_and_we_connect_both_ways_over_tls_1_2),
-        cmocka_unit_test(erl_and_we_connect_both_ways_over_tls_1_3),
-        cmocka_unit_test(a_flood_of_large_messages_passes),
-        cmocka_unit_test(an_idle_link_ticks_both_ways),
-        cmocka_unit_test(erl_with_wrong_certificates_does_not_get_in),
+        ERL_TEST(erl_and_we_connect_both_ways_over_tls_1_2),
+        ERL_TEST(erl_and_we_connect_both_ways_over_tls_1_3),
+        ERL_TEST(a_flood_of_large_messages_passes),
+        ERL_TEST(an_idle_link_ticks_both_ways),
+        ERL_TEST(a_frozen_node_is_given_up),
+        ERL_TEST(erl_with_wrong_certificates_does_not_get_in),
     };
     return cmocka_run_group_tests(tests, start, stop);
 }

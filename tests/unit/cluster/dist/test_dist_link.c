@@ -583,8 +583,8 @@ static void an_idle_link_ticks_and_a_silent_peer_is_given_up(void **state) /* D-
     struct bench b;
     uint8_t got[64];
     size_t heard = 0;
+    uint64_t began = __real_clock_now_us();
     bench_init(&b, 50 * 1000);
-    uint64_t began = clock_now_us();
     until(&b, 2000, (heard += hear(&b, got + heard, sizeof(got) - heard), b.lost));
     uint64_t took_ms = (clock_now_us() - began) / 1000;
     assert_string_equal(b.reason, "net_tick_timeout");
