@@ -5,6 +5,19 @@ const http = require("node:http");
 const { Inbox } = require("../client");
 const { atLast, within } = require("../harness");
 
+// Phoenix's main branch serves no client without numbers. With it, each request that has none gets them (L-090).
+const NEEDS_NUMBERS = process.env.PHOENIX === "main";
+const counts = new Map(); // by token, since several pollers may share a session
+
+function nextNumber(token, method, body) {
+  if (!counts.has(token)) counts.set(token, { received: 0, sent: 0 });
+  const count = counts.get(token);
+  if (method !== "POST") return `&phx:ack=${count.received}`;
+  const first = count.sent + 1;
+  count.sent += body ? `${body}`.split("\n").length : 0;
+  return `&phx:seq=${first}`;
+}
+
 // A client that polls: its connections are kept.
 class Poller {
   constructor(to, query = "user_id=u1&vsn=2.0.0", where = "/socket/longpoll") {
@@ -15,6 +28,8 @@ class Poller {
   // {status, headers, text, json, ms}; options.signal gives up.
   request(method, { headers = {}, body, query = this.query, signal } = {}) {
     const token = this.token ? `&token=${this.token}` : "&";
+    const numbered = NEEDS_NUMBERS && this.token && !query.includes("phx") && this.token;
+    if (numbered) query += nextNumber(numbered, method, body);
     const began = Date.now();
     const promise = new Promise((resolve, reject) => {
       const options = { protocol: this.agent.protocol, host: "127.0.0.1", port: this.to.port, path: `${this.where}?${query}${token}`, method, headers: { ...this.headers, ...headers }, agent: this.agent, signal };
@@ -25,6 +40,7 @@ class Poller {
         response.on("end", () => {
           const text = Buffer.concat(chunks).toString();
           const json = /json/.test(response.headers["content-type"]) ? JSON.parse(text) : undefined;
+          if (numbered && json?.status === 200 && json.last) counts.get(numbered).received = json.last;
           resolve({ status: response.statusCode, headers: response.headers, text, json, ms: Date.now() - began });
         });
       });
