@@ -3,7 +3,9 @@
 const assert = require("node:assert/strict");
 const { randomBytes } = require("node:crypto");
 const { after, before, it } = require("node:test");
-const { LongPoll, Socket } = require("phoenix");
+// Phoenix's main branch serves only its own client.
+const MAIN_CLIENT = process.env.PHOENIX === "main" && `${process.env.DEPS_DIR}/phoenix/priv/static/phoenix.cjs.js`;
+const { LongPoll, Socket } = require(MAIN_CLIENT || "phoenix");
 const { ROOT, Run, atLast, ctl, eventually, sleep, within } = require("../harness");
 const { Conn } = require("../client");
 const { random } = require("../support/attack");

@@ -82,12 +82,14 @@ class Client {
     if (!answer.body.startsWith("{")) return answer;
     const { token, messages, ...rest } = JSON.parse(answer.body);
     if (token) this.token = token;
+    this.last = rest.last ?? this.last;
     return { ...answer, body: { ...rest, ...(messages && { messages: messages.map((text) => JSON.parse(text)) }) } };
   }
 
-  // Asks the session that poll() has opened, at the same path.
+  // Asks the session that poll() has opened, at the same path. If that numbers its messages, it takes one POST.
   session(path, options) {
-    return this.poll(`${path}?vsn=2.0.0&token=${encodeURIComponent(this.token)}`, options);
+    const numbers = this.last === undefined ? "" : `&phx:ack=${this.last}&phx:seq=1`;
+    return this.poll(`${path}?vsn=2.0.0&token=${encodeURIComponent(this.token)}${numbers}`, options);
   }
 
   async open(path, { protocols, ...options } = {}) {
