@@ -48,7 +48,8 @@ function writeApplication(release, app, modules) {
   const files = fs.readdirSync(`${run.dir}/beams`).filter(isOwn);
   fs.mkdirSync(ebin, { recursive: true });
   for (const file of files) fs.copyFileSync(`${run.dir}/beams/${file}`, `${ebin}/${file}`);
-  const atoms = files.map((file) => `'${file.replace(".beam", "")}'`);
+  // Outside a release, an application has modules that nothing has loaded.
+  const atoms = [...files.map((file) => `'${file.replace(".beam", "")}'`), "never_loaded"];
   fs.writeFileSync(`${ebin}/${app}.app`, `{application, ${app}, [{vsn, "1"}, {modules, [${atoms}]}]}.`);
 }
 
