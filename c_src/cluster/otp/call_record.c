@@ -176,6 +176,7 @@ void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome o
     static const int counters[] = {[CALL_TIMEOUT] = METRIC_CALLS_TIMEOUT,
                                    [CALL_NODEDOWN] = METRIC_CALLS_NODEDOWN,
                                    [CALL_EXIT] = METRIC_CALLS_EXIT,
+                                   [CALL_KILLED] = METRIC_CALLS_EXIT,
                                    [CALL_ABSENT] = METRIC_CALLS_EXIT,
                                    [CALL_RETURN] = -1,
                                    [CALL_BADRPC] = -1,

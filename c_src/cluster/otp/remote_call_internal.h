@@ -45,6 +45,7 @@ struct call {
     bool spawned : 1;       /* sent as SPAWN_REQUEST */
     bool process : 1;       /* of the function itself, not of erpc: it ends without a report */
     bool question : 1;      /* only what is returned is an answer */
+    bool tells_cause : 1;   /* its owner knows CALL_KILLED */
     bool has_worker : 1;
     bool left_to_run : 1;  /* its worker is never killed, and so need not be known */
     bool evaluated : 1;    /* sent inside the expressions of beamgate_call.erl */

@@ -16,7 +16,6 @@ static const struct {
     enum api_code code;
 } spellings[] = {
     {"bad_request", API_INVALID},
-    {"unauthorized", API_UNAUTHENTICATED},
     {"forbidden", API_DENIED},
     {"conflict", API_CONFLICT},
     {"unprocessable_entity", API_UNPROCESSABLE},
@@ -51,8 +50,10 @@ enum api_code api_code_of(enum failure_kind kind)
     return kind == FAILURE_NO_USER ? API_UNAUTHENTICATED : by_class[failure_rows[kind].class];
 }
 
-enum api_code api_code_of_reason(struct slice reason)
+enum api_code api_code_of_reason(struct slice reason, bool demands_user)
 {
+    if (slice_is(reason, "unauthorized")) /* Plug's name of 401, which Phoenix's guides use for 403 */
+        return demands_user ? API_DENIED : API_UNAUTHENTICATED;
     for (size_t i = API_INVALID; i < ARRAY_SIZE(codes); i++)
         if (slice_is(reason, codes[i].name))
             return (enum api_code)i;
@@ -73,5 +74,5 @@ enum api_code api_code_of_status(unsigned status)
 bool api_code_is_free(struct slice atom)
 {
     const bool is_name = atom.len > 0 && !slice_is(atom, "nil") && !slice_is(atom, "true") && !slice_is(atom, "false");
-    return is_name && api_code_of_reason(atom) == API_OK;
+    return is_name && api_code_of_reason(atom, false) == API_OK;
 }

@@ -271,12 +271,13 @@ static const enum api_code all_codes[] = {
 };
 
 /* Steps to the next error whose reason is a code. */
-static bool next_error(struct json_iter *it, enum api_code *code, struct slice *details)
+static bool next_error(struct spec_errors errors, struct json_iter *it, enum api_code *code, struct slice *details)
 {
     struct slice key, error, reason;
     while (json_iter_next(it, &key, &error)) {
         struct slice raw = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
-        *code = json_kind(raw) == JSON_STRING && json_string_plain(raw, &reason) ? api_code_of_reason(reason) : API_OK;
+        const bool is_text = json_kind(raw) == JSON_STRING && json_string_plain(raw, &reason);
+        *code = is_text ? api_code_of_reason(reason, errors.demands_user) : API_OK;
         if (*code != API_OK) {
             *details = json_member(error, SLICE_LIT("payload"));
             return true;
@@ -321,7 +322,7 @@ unsigned json_schema_next_status(struct spec_errors errors, unsigned after)
     enum api_code code;
     unsigned next = after < DECLARED_ERROR_STATUS && json_schema_has_declared(errors) ? DECLARED_ERROR_STATUS : 0;
     json_iter_init(&it, errors.json);
-    while (next_error(&it, &code, &details))
+    while (next_error(errors, &it, &code, &details))
         if (api_status(code) > after && (!next || api_status(code) < next))
             next = api_status(code);
     return next;
@@ -333,7 +334,7 @@ bool json_schema_has_details(struct spec_errors errors)
     struct slice details;
     enum api_code code;
     json_iter_init(&it, errors.json);
-    while (next_error(&it, &code, &details))
+    while (next_error(errors, &it, &code, &details))
         if (details.len)
             return true;
     json_iter_init(&it, errors.json);
@@ -362,7 +363,7 @@ static unsigned put_details(struct buf *out, struct spec_errors errors, enum api
     if (count)
         buf_puts(out, for_http ? "{\"$ref\":\"#/components/schemas/FieldErrors\"}" : json_schema_field_errors);
     json_iter_init(&it, errors.json);
-    while (next_error(&it, &code, &details)) {
+    while (next_error(errors, &it, &code, &details)) {
         if (!details.len || strcmp(api_code_name(code), api_code_name(wanted)) != 0)
             continue;
         buf_puts(out, count++ ? "," : "");

@@ -41,6 +41,7 @@ enum { DECLARED_ERROR_STATUS = 422 };
 struct spec_errors {
     struct slice json;  /* checked array of {"reason": atom}, perhaps with "details"; or empty */
     bool are_all_named; /* whether clients are also told the atoms that are no codes */
+    bool demands_user;  /* as for api_code_of_reason() */
 };
 
 /* Tells whether a @spec may declare this atom as a code of its own. */
@@ -51,8 +52,9 @@ unsigned api_status(enum api_code code);
 const char *api_code_name(enum api_code code);
 /* Returns the code for a failure of the pipeline. */
 enum api_code api_code_of(enum failure_kind kind);
-/* Returns the code that a function means by this reason (E-205), or API_OK if it is none. */
-enum api_code api_code_of_reason(struct slice reason);
+/* Returns the code that a function means by this reason (E-205), or API_OK if it is none. demands_user: the
+ * function is exposed to users only, so that by `unauthorized` it cannot mean a missing login. */
+enum api_code api_code_of_reason(struct slice reason, bool demands_user);
 /* Returns the code for a status from 400 to 499. */
 enum api_code api_code_of_status(unsigned status);
 

@@ -116,9 +116,9 @@ for (const way of ["channel", "fetch"]) {
       const detailed = (details) => fields("till/order", job(`return {:error, {:invalid_argument, "no", ${details}}}`));
       assert.deepEqual(await fields("club/order", { attrs: { title: "tea" } }), { title: ["tea is taken 1 time"] });
       const wrong = await fields("club/order", { attrs: { due: "2026-02-30", lines: [{ day: "" }] } });
-      assert.deepEqual(Object.keys(wrong).sort(), ["due", "lines.0.day", "title"]);
+      assert.deepEqual(wrong, { due: ["is invalid"], "lines.0.day": ["can't be blank"], title: ["can't be blank"] });
       assert.deepEqual(await fields("club/order", { attrs: null }), { attrs: ["can't be blank"] });
-      assert.deepEqual(await fields("club/order", { attrs: "" }), { attrs: ["expected object"] });
+      assert.deepEqual(await fields("club/order", { attrs: "" }), { attrs: ["is invalid"] });
       assert.deepEqual(Object.keys(await fields("till/sync", { id: 1, how: 2 })).sort(), ["how", "id"]);
       assert.deepEqual(await detailed('%{lines: [%{}, %{day: ["a", "b"]}], max: 3}'), { "lines.1.day": ["a", "b"] });
       assert.deepEqual(await detailed('%{id: ["all"], "id.0.due": ["a"]}'), { "id.0.due": ["a"] });

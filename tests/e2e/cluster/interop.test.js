@@ -134,7 +134,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
         '{:error, {:validation_failed, ["all fun_configs must have the same service name as the push config"]}}', "S-120");
       assert.equal(await receiver("push", `TestPusher.config("pushed", "2", [${fun("a")}])`), "{:ok, :skipped, :version_matches}", "S-121");
       assert.match(await receiver("no_such", "1"), /^\{:badrpc, \{:EXIT, \{:undef, \[/, "S-122");
-      const old = `Map.drop(${fun("old", 'version: "0.0.0"')}, [:permission_callback, :hook_timeout])`;
+      const old = `Map.drop(${fun("old", 'version: "0.0.0"')}, ~w(permission_callback hook_timeout result_encoder)a)`;
       assert.equal(await push("5", old), "{:ok, :accepted}", "S-123");
       // These come last, since they end the node's offer (S-201).
       assert.match(await push("3", bad), /^\{:error, \{:all_invalid, \["invalid FunConfig: request_type=/, "S-117");

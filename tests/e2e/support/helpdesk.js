@@ -31,6 +31,20 @@ limits: {connects_per_s_per_address: 10000}
 `;
 }
 
+// Compiles a file of this folder on the node. Specs are read from a module's file, so each gets one.
+const compile = (run, node, name) =>
+  node.run(
+    `for {module, beam} <- Code.compile_file("${__dirname}/${name}"), do: File.write!("${run.dir}/#{module}.beam", beam)
+    Code.prepend_path("${run.dir}")`,
+    240000,
+  );
+
+// Serves that module in place of Helpdesk, with the same login and without pages.
+const settingsFor = (node, module) =>
+  settings(node, {})
+    .replace("service: helpdesk", `service: ${module.toLowerCase()}`)
+    .replace("Helpdesk, function: get_config", `${module}, function: get_config`);
+
 const SECRET = "a-secret-of-the-api-token";
 const digestOf = (bytes) => crypto.createHash("md5").update(bytes).digest("hex");
 
@@ -59,4 +73,6 @@ function temporaryFiles(run, { node }) {
   return sizesIn(path.join(run.dir, `${node}-files`));
 }
 
-module.exports = { HOST, SECRET, call, digestOf, put, settings, startDesk, temporaryFiles, visit };
+module.exports = {
+  HOST, SECRET, call, compile, digestOf, put, settings, settingsFor, startDesk, temporaryFiles, visit,
+};

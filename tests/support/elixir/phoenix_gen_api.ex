@@ -1,5 +1,5 @@
 # The structs that a PhoenixGenApi service node and a gateway exchange, with the names, keys and defaults of
-# library version 2.22 (F-001..F-018, F-080, F-090, F-100, F-110, F-130), and the helper that streams chunks. A real
+# library version 2.25.1 (F-001..F-018, F-080, F-090, F-100, F-110, F-130), and the helper that streams chunks. A real
 # service node has them from the library; the nodes of the demo and the tests have them from here, so that
 # the terms on the wire are the same without fetching a package.
 #
@@ -24,7 +24,8 @@ defmodule PhoenixGenApi.Structs.FunConfig do
             retry: nil,
             before_execute: nil,
             after_execute: nil,
-            hook_timeout: 5000
+            hook_timeout: 5000,
+            result_encoder: nil
 end
 
 defmodule PhoenixGenApi.Structs.ServiceConfig do
