@@ -12,7 +12,6 @@ defmodule Beamgate.Files.Transfer do
   @typedoc "The holder has ended, or its node cannot be reached."
   @type loss :: :gone | :unreachable
 
-  @type open_file :: %{file: :file.fd(), size: non_neg_integer(), path: Path.t()}
   @typep gathered :: {iodata(), bytes :: non_neg_integer(), due_ms :: integer()}
 
   @part_bytes 256_000
@@ -165,28 +164,16 @@ defmodule Beamgate.Files.Transfer do
   defp split(""), do: []
   defp split(rest), do: [rest]
 
-  @doc "Opens a file, which stays open until this process ends."
-  @spec open_file!(Path.t()) :: open_file()
+  @doc "Opens a file, which stays open until this process ends. Returns its size, and exactly that many bytes in parts."
+  @spec open_file!(Path.t()) :: {non_neg_integer(), Enumerable.t()}
   def open_file!(path) do
     file = File.open!(path, [:read, :raw, :binary])
     {:ok, size} = :file.position(file, :eof)
-    %{file: file, size: size, path: path}
-  end
-
-  @doc "Returns as many bytes as the file had when it was opened, in parts."
-  @spec parts(open_file()) :: Enumerable.t()
-  def parts(%{file: file, size: size, path: path}),
-    do: Stream.unfold(0, &if(&1 < size, do: read_part!(file, &1, min(size - &1, @part_bytes), path)))
-
-  @doc "Raises if the file is smaller than when it was opened."
-  @spec check_size!(open_file()) :: :ok
-  def check_size!(%{file: file, size: size, path: path}) do
-    {:ok, now} = :file.position(file, :eof)
-    if now < size, do: shrunk!(path), else: :ok
+    {size, Stream.unfold(0, &if(&1 < size, do: read_part!(file, &1, min(size - &1, @part_bytes), path)))}
   end
 
   @spec shrunk!(Path.t()) :: no_return()
-  defp shrunk!(path), do: raise("#{path} has shrunk while it was sent")
+  def shrunk!(path), do: raise("#{path} has shrunk while it was sent")
 
   @spec read_part!(:file.fd(), non_neg_integer(), pos_integer(), Path.t()) :: {binary(), pos_integer()}
   defp read_part!(file, offset, bytes, path) do
