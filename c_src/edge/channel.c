@@ -113,7 +113,7 @@ static void on_line_ended(const struct line_owner *owner)
         s->in_flight--;
 }
 
-/* Requests that go on without the channel count for its socket until they end (E-012, E-216). */
+/* Requests that go on without the channel count for its socket until they end (E-9500, E-216). */
 static void end_requests(struct channel *ch)
 {
     struct phoenix *px = ch->socket->px;

@@ -1,5 +1,5 @@
 /*
- * liveness.c: whether a client is still there (E-216). See phoenix_internal.h.
+ * liveness.c: whether a client is still there (E-9513). See phoenix_internal.h.
  *
  * A phone that loses its network leaves its socket open until a heartbeat is missed. A pong shows that the client
  * reads. No timeout stands in for it: a client that does not answer stays in doubt until its socket ends.

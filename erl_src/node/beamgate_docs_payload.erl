@@ -1,4 +1,4 @@
-%% Finds what a client is told of the payload of a declared error (E-3202): only what its type spells out.
+%% Finds what a client is told of the payload of a declared error (E-9504): only what its type spells out.
 -module(beamgate_docs_payload).
 
 -export([told/3, schema/1, hides_atoms/2]).

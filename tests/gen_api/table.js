@@ -307,7 +307,7 @@ const handedOn = [
   handsOn("hook_gives_numbers_for_strings", ":list_string", "[7, 8]"),
   handsOn("hook_gives_atom_in_checked_map", "[type: :map, max_items: 5]", "%{role: :admin}", {
     does: "inspect(v)",
-    differs: "A hook's value that does not fit its type is converted through JSON; the library refuses it (E-042).",
+    differs: "A hook's value that does not fit its type is converted through JSON; the library refuses it (E-9501).",
     beamgate: succeeds('%{"role" => "admin"}'),
   }),
   handsOn("hook_gives_tuple_in_checked_map", "[type: :map, max_items: 5]", "%{a: [{1}]}"),
@@ -606,7 +606,7 @@ const processes = [
     config: 'arg_types: %{"v" => :num}, arg_orders: ["v"]',
     send: [1, 2, 3].map((v) => ({ args: { v } })),
     leaves: true,
-    differs: "The waiting calls of a client that leaves run unanswered; the library answers them first (E-012).",
+    differs: "The waiting calls of a client that leaves run unanswered; the library answers them first (E-9500).",
     beamgate: () => [reply("ok", {}, "leave"), ["1", "1", TOPIC, "phx_close", {}]],
   },
   { name: "calls_of_who_left_have_run", does: "soon(fn -> length(get(:left)) == 3 end); get(:left)" },

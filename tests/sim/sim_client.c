@@ -214,7 +214,7 @@ void sim_client_leave(struct sim *s, uint32_t client)
     const struct line_owner owner = {0};
     uint32_t owed = s->o.calls_run_on && !c->gone ? oracle_unreplied_in_order(s, c) : 0;
     uint32_t kept = gateway_channel_left(s->gw, &c->channel->waiting, &owner);
-    sim_rule(s, kept >= owed, "%u requests outlive their channel, and %u in order should (E-012)", kept, owed);
+    sim_rule(s, kept >= owed, "%u requests outlive their channel, and %u in order should (E-9500)", kept, owed);
     c->of_socket -= kept;
     c->gone = c->closing = true;
     oracle_client_gone(s, c);

@@ -40,7 +40,7 @@ static void count_check(struct sim *s, const struct sim_call *call)
     if (!q->life.is_promised)
         return;
     uint32_t runs = ++q->life.checks[call->asks == ASKS_PERMIT];
-    sim_rule(s, runs <= s->revision[q->fun] - q->revision, "request %u was acknowledged, and is checked again (E-216)",
+    sim_rule(s, runs <= s->revision[q->fun] - q->revision, "request %u was acknowledged, and is checked again (E-9514)",
              q->number);
 }
 
@@ -80,10 +80,10 @@ static bool lists_connected_node(struct sim *s, const struct sim_request *q)
 static void check_loss(struct sim *s, const struct sim_request *q, bool is_revised)
 {
     sim_rule(s, s->metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST] > s->lost_before++,
-             "request %u was acknowledged, and its loss is not counted (E-216)", q->number);
+             "request %u was acknowledged, and its loss is not counted (E-9516)", q->number);
     bool has_excuse = is_revised || q->has_hooks_config || s->troubles > q->life.troubles;
     sim_rule(s, has_excuse || !lists_connected_node(s, q),
-             "request %u was acknowledged, and is lost although its function has a node (E-216)", q->number);
+             "request %u was acknowledged, and is lost although its function has a node (E-9514)", q->number);
 }
 
 /* The gateway may have seen that a node is away without trying a call. */

@@ -1,6 +1,6 @@
 /*
  * arg_value.h: reads the value of an argument in either of its forms. It is raw JSON that has been checked when a
- * client sent it, and a checked term when a before hook returned it (E-042). Each function is told which by is_term.
+ * client sent it, and a checked term when a before hook returned it (E-9501). Each function is told which by is_term.
  */
 #ifndef BEAMGATE_ARG_VALUE_H
 #define BEAMGATE_ARG_VALUE_H

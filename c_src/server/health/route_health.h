@@ -6,7 +6,7 @@
 
 /* Names each nodes function that hangs (E-160). */
 void check_nodes_functions(const struct server *s, struct health *h);
-/* Says for five minutes that an acknowledged call was lost (E-216). */
+/* Says for five minutes that an acknowledged call was lost (E-9516). */
 void check_lost_calls(const struct server *s, struct health *h);
 
 #endif

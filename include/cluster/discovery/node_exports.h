@@ -69,7 +69,7 @@ bool node_exports_has_other_arity(const struct node_exports *x, const struct exp
 /* Ends the waiting. It is harmless if the waiter does not wait. */
 void export_waiter_cancel(struct export_waiter *waiter);
 
-/* Returns whether a client's call of the module may be sent to the node (E-181). A node is in the cluster before its
+/* Returns whether a client's call of the module may be sent to the node (E-9512). A node is in the cluster before its
  * application has started, and each call of a module that is not loaded makes its code server search the disk. Some
  * hundred a second leave it no time to start. So in a node's first minute, and for as long as it lacks a module that is
  * called, no call is sent before the node has said that it can load the module. With false, *why is CALL_CONNECTING

@@ -1,6 +1,6 @@
 /*
  * connected_nodes.h: the lists of nodes that the gateway makes itself, without calling a node: for `nodes: {Node,
- * :list, []}` and for `nodes: :local` (E-160, E-180).
+ * :list, []}` and for `nodes: :local` (E-9506, E-180).
  */
 #ifndef BEAMGATE_CONNECTED_NODES_H
 #define BEAMGATE_CONNECTED_NODES_H

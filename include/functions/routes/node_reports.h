@@ -1,5 +1,5 @@
 /*
- * node_reports.h: lets the workers of a gateway tell each other about nodes (E-171). One table lists the nodes that a
+ * node_reports.h: lets the workers of a gateway tell each other about nodes (E-9508). One table lists the nodes that a
  * worker has reached, and another those that it could not reach. The tables are in shared memory, so a report is
  * visible to all workers before its author sends any call to the node.
  */

@@ -1,6 +1,6 @@
 /*
  * route_decision.h: decides whether a request has enough nodes to go on, must wait for the answer of a nodes function,
- * or is refused (E-160). The decision is a pure function, and is made again after each wait.
+ * or is refused (E-9505). The decision is a pure function, and is made again after each wait.
  */
 #ifndef BEAMGATE_ROUTE_DECISION_H
 #define BEAMGATE_ROUTE_DECISION_H

@@ -1,6 +1,6 @@
 /*
  * sticky_groups.h: sticky functions of a service that currently have the same key and the same nodes form a group.
- * Within a group, a value of the key is sent to the same node (E-167).
+ * Within a group, a value of the key is sent to the same node (E-9507).
  */
 #ifndef BEAMGATE_STICKY_GROUPS_H
 #define BEAMGATE_STICKY_GROUPS_H

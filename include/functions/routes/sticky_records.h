@@ -1,5 +1,5 @@
 /*
- * sticky_records.h: remembers which node each value of a sticky key, such as a user id, has been assigned to (E-167).
+ * sticky_records.h: remembers which node each value of a sticky key, such as a user id, has been assigned to (E-9507).
  * One record applies to all functions of a service that have the same key and nodes, and to all workers of a gateway.
  */
 #ifndef BEAMGATE_STICKY_RECORDS_H

@@ -22,7 +22,7 @@ struct args_limits {
  * or BG_ENOMEM when out failed. */
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message) MUST_CHECK;
-/* The same for args that are a checked term, as a before hook returns them (E-042). Values are checked by the same
+/* The same for args that are a checked term, as a before hook returns them (E-9501). Values are checked by the same
  * rules, and are appended unchanged. One that does not fit its type is tried as its JSON. */
 int args_build_from_term(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                          uint32_t *count, struct buf *message) MUST_CHECK;

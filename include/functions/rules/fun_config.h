@@ -174,7 +174,7 @@ int fun_config_args(struct arena *a, struct slice list, struct slice *args, uint
 /* As a FunConfig writes them: "list_string", "async". Constants. */
 const char *arg_type_name(enum arg_type type);
 const char *response_type_name(enum response_type type);
-/* Whether its nodes function is {erlang, nodes, []} or the like, which the gateway answers itself (E-160). */
+/* Whether its nodes function is {erlang, nodes, []} or the like, which the gateway answers itself (E-9506). */
 bool fun_config_names_connected(const struct fun_config *fc);
 /* Whether it is a stream with a result_encoder, which no chunk passes (F-213). */
 static inline bool fun_config_skips_encoder(const struct fun_config *fc)

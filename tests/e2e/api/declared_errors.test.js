@@ -110,7 +110,7 @@ for (const [reason, code, message, details] of [
   ["{:unpaid, [nil, %{by: :bank, last: 7}]}", "unpaid", "unpaid", [null, { by: "bank", last: 7 }]],
   ['{:unpaid, [nil, %{by: :bank, last: "secret"}]}', "unpaid", "unpaid"],
 ]) {
-  it(`tells of ${reason} what the @spec spells out (E-3202)`, async () => {
+  it(`tells of ${reason} what the @spec spells out (E-3202, E-9504)`, async () => {
     const args = returning(`{:error, ${reason}}`);
     const answers = [(await byHttp("order", args)).json, await byChannel("order", args), await byMcp("order", args)];
     for (const answer of answers)

@@ -164,7 +164,7 @@ describe("checks", () => {
     }
   });
 
-  it("leave an argument as declared where the @spec contradicts it or its default", async () => {
+  it("leave an argument as declared where the @spec contradicts it or its default (E-9502)", async () => {
     assert.equal((await call("loose", '{"a": 1.0, "b": -1.0, "c": 1.0}')).json, "{1.0, -1.0, 1.0}");
   });
 });

@@ -82,7 +82,7 @@ describe("acknowledged calls wait behind a stalled service, and all run (E-216)"
     });
 });
 
-it("async calls of a long-polling client run, although its tab has closed without a sign (E-216)", async () => {
+it("async calls of a long-polling client run, although its tab has closed without a sign (E-9513)", async () => {
   const gateway = await start(settings(FEW_PLACES));
   const tab = await (await new Poller(gateway).open()).join();
   const payload = (id) => ({ service: "jobs", request_type: "async", request_id: id, args: { id } });
@@ -94,7 +94,7 @@ it("async calls of a long-polling client run, although its tab has closed withou
   await gateway.stop();
 });
 
-describe("a WebSocket must show that it listens before its async call is refused (E-216)", () => {
+describe("a WebSocket must show that it listens before its async call is refused (E-9513)", () => {
   const VARIANTS = { alone: "", "with workers": "workers: 2" };
   for (const [name, more] of Object.entries(VARIANTS))
     it(`${name}: the calls of a client that has lost its network run`, async () => {
@@ -131,7 +131,7 @@ describe("a WebSocket must show that it listens before its async call is refused
 });
 
 describe("a gateway that stops", () => {
-  it("waits for acknowledged calls (E-216)", async () => {
+  it("waits for acknowledged calls (E-9517)", async () => {
     const gateway = await start(settings(FEW_PLACES));
     await sendAndLeave(gateway, 2, "none", 20);
     assert.equal((await byHttp(gateway, "web", "none", "web")).status, 202);
@@ -163,7 +163,7 @@ describe("a gateway that stops", () => {
     await stopped;
   });
 
-  it("logs those for which its drain was too short (E-216)", async () => {
+  it("logs those for which its drain was too short (E-9517)", async () => {
     const gateway = await start(settings(`${FEW_PLACES}\ndrain: {timeout_ms: 300}`));
     await sendAndLeave(gateway, 1, "none", 20);
     await waitFor(svc, "waiting", 5);
@@ -173,7 +173,7 @@ describe("a gateway that stops", () => {
     await allRunOnce(5);
   });
 
-  it("also runs them when its workers are upgraded (E-216)", async () => {
+  it("also runs them when its workers are upgraded (E-9517)", async () => {
     const gateway = await start(settings(`${FEW_PLACES}\nworkers: 2\ndrain: {timeout_ms: 500}`));
     await sendAndLeave(gateway, 24, "none", 10);
     const upgraded = ctl(gateway, "upgrade");
@@ -188,7 +188,7 @@ describe("a gateway that stops", () => {
     "count for a bound": { type: "sync", runs: 12, more: 'functions: [{match: "jobs/*", max_running: 12}]' },
   };
   for (const [name, { type, runs, more = "" }] of Object.entries(RUNNING))
-    it(`a worker that is replaced stays for running calls that ${name} (E-216)`, async () => {
+    it(`a worker that is replaced stays for running calls that ${name} (E-9517)`, async () => {
       const gateway = await start(settings(`workers: 2\ndrain: {timeout_ms: 300}\n${more}`));
       const conns = await times(12, (user) => connect(gateway, `user${user}`));
       conns.forEach((conn, user) => send(conn, type, `job${user}`));
@@ -201,7 +201,7 @@ describe("a gateway that stops", () => {
       await gateway.stop();
     });
 
-  it("a worker that stays closes its clients all the same (E-216)", async () => {
+  it("a worker that stays closes its clients all the same (E-9517)", async () => {
     const gateway = await start(settings("workers: 2\ndrain: {timeout_ms: 300}"));
     const conn = await connect(gateway, "user");
     // In the other order, a new worker that still waits for its link would hold this call behind the next (E-175).

@@ -1,5 +1,5 @@
 // What a gateway knows when it says that it is ready: the functions of a service whose nodes a function names (F-081),
-// and which node a hash chooses (N-0491, E-181).
+// and which node a hash chooses (N-0491, E-9512).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -209,7 +209,7 @@ describe("which node answers", () => {
   const values = ["a", "user_1", "é", "", 5, -1, 1234567890123, 1.5, true, ["a", 1], { k: "v" }];
   const terms = ['"a"', '"user_1"', '"é"', '""', "5", "-1", "1234567890123", "1.5", "true", '["a", 1]', '%{"k" => "v"}'];
 
-  // A node is passed over until it has answered about the module's @spec, but a call by hash waits for that (E-181).
+  // A node is passed over until it has answered about the module's @spec, but a call by hash waits for that (E-9512).
   before(async () => assert.equal(new Set(await many(12, (i) => nodeOf("hash", "x", `first-${i}`))).size, 3));
 
   it("random: every one, sooner or later (E-163)", async () => {

@@ -68,7 +68,7 @@ it("a node that is starting is called while there is no other", async () => {
   assert.deepEqual(await answers("round_robin"), ["old"]);
 });
 
-it("a function that a new node lacks does not block its namesake with another arity (E-181)", async () => {
+it("a function that a new node lacks does not block its namesake with another arity (E-9512)", async () => {
   for (let i = 0; i < 3; i++) {
     assert.equal((await conn.call("wrong_arity", {}, { service: "shop" })).push.success, false);
     assert.deepEqual(await answers("own_node"), ["old"]);

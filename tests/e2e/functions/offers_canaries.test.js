@@ -243,7 +243,7 @@ for (const [version, change] of [["1", "goes back to the old release"], ["3", "i
     assert.equal(await answer, `c/${version}`);
   });
 
-it("does not wait for what later calls ask the nodes functions (E-160)", async () => {
+it("does not wait for what later calls ask the nodes functions (E-9505)", async () => {
   await rig.push(b, [gateway], "later", "0", LISTS_A_GONE_NODE);
   await hold(a, "later", "gone");
   await hold(c, "later", "gone");
@@ -284,7 +284,7 @@ it("goes on beside a nodes function that hangs, although a later call asks the o
   assert.deepEqual([...new Set(await Promise.all(later))], ["c/2"]);
 });
 
-it("asks again if a slow answer that an earlier call has asked for names no node that is up (E-160)", async () => {
+it("asks again if a slow answer that an earlier call has asked for names no node that is up (E-9505)", async () => {
   await rig.push(b, [gateway], "rejoined", "0", LISTS_A_GONE_NODE);
   await hold(a, "rejoined", "gone");
   await rig.push(a, [gateway], "rejoined", "1", askedFor("rejoined"));

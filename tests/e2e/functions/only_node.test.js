@@ -1,4 +1,4 @@
-// The soak's restart of a service's only node, on gateways with the default settings (E-175, E-216).
+// The soak's restart of a service's only node, on gateways with the default settings (E-9510, E-216).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

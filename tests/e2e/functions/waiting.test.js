@@ -1,5 +1,5 @@
 // What waits in the gateway: the chunks of a stream for their JSON (E-154), and calls in order for those of a
-// channel that has ended (E-012).
+// channel that has ended (E-9500).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

@@ -83,7 +83,7 @@ describe("three workers", () => {
     await closeAll(conns);
   });
 
-  it("do not count each other among the nodes of {:erlang, :nodes, []} (E-160)", async () => {
+  it("do not count each other among the nodes of {:erlang, :nodes, []} (E-9506)", async () => {
     const fallovers = async () => (await gateway.scrape()).get("beamgate_calls_fallover_total");
     const [before, conn] = [await fallovers(), await open("u1")];
     for (let i = 0; i < 30; i++) assert.equal((await conn.call("dyn_connected", { msg: "x" })).push.result, svc.node);

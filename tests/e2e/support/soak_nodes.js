@@ -40,7 +40,7 @@ class Boots {
     this.spares.add(spare);
   }
 
-  // This successor waits in its boot script, and stays there for a while after it has got its name (E-175).
+  // This successor waits in its boot script, and stays there for a while after it has got its name (E-9510).
   async prepareSlow(name, writer) {
     const [script, gate] = ["boot", "gate"].map((kind) => `${this.run.dir}/${name}-${kind}`);
     const join = `["${gate}", :"${name}@127.0.0.1", ${SLOW_BOOT_MS}]`;

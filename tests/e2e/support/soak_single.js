@@ -1,6 +1,6 @@
 // The soak's service with a single node, which stops slowly and boots slowly while clients call it. No other node can
 // take its calls. So what cannot run must be refused before it is acknowledged (E-216), and no call may reach the node
-// too early (E-175). Its functions are in tests/support/elixir/soak_single.ex.
+// too early (E-9510). Its functions are in tests/support/elixir/soak_single.ex.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

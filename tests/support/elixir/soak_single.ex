@@ -24,7 +24,7 @@ defmodule SoakSingle do
   def allowed?(request), do: after_boot(:allowed?, [request])
   def before(request, config), do: after_boot(:before, [request, config])
 
-  # A starved node may boot for longer than calls wait for it (E-175).
+  # A starved node may boot for longer than calls wait for it (E-9510).
   defp after_boot(function, args) do
     age_us = :os.system_time(:microsecond) - :persistent_term.get(:beamgate_started_us, 0)
     {phase, progress} = :init.get_status()

@@ -307,7 +307,7 @@ void kept_forget_payload(struct request *r)
 }
 
 /* Returns whether an acknowledged call keeps its payload after it has been sent. The node may turn out not to accept
- * the call, and the payload is then needed to choose another node (E-216). It is given up only when memory is short. */
+ * the call, and the payload is then needed to choose another node (E-9515). It is dropped only when memory is short. */
 static bool should_keep_payload(const struct request *r)
 {
     bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;

@@ -1,5 +1,5 @@
 /*
- * node_wait.h: a call's wait for a node (E-170 to E-176, E-216). No other module begins such a wait, or writes
+ * node_wait.h: a call's wait for a node (E-170 to E-176, E-9514). No other module begins such a wait, or writes
  * request.node_wait.
  *
  * A request first chooses its nodes, and then offers its call to each. Where it cannot go on, it waits in one of five
@@ -95,7 +95,7 @@ enum clearance {
 /* Decides whether the call may be sent to this node now. If not, the call either waits, in OUTAGE or BEHIND, or is to
  * be refused. */
 enum clearance node_wait_clear(struct request *r, struct slice node);
-/* The same for a call whose client awaits an answer, as far as the node's boot is concerned (E-175). node_wait_clear()
+/* The same for a call whose client awaits an answer, as far as the node's boot is concerned (E-9510). node_wait_clear()
  * includes it, so call this only before a hook or a callback. */
 enum clearance node_wait_for_short_boot(struct request *r, struct slice node);
 extern const struct failure node_wait_backlog_first;

@@ -156,7 +156,7 @@ void order_leave(struct request *r)
 /*
  * Acknowledged calls go on after their channel has closed, because their client relies on them (E-216). So do the
  * requests of an in_order channel, because in PhoenixGenApi they would already be in the mailbox of the channel's
- * process (E-012). These requests move to a "line": a list that the gateway owns, and that is ordered like a channel's
+ * process (E-9500). These requests move to a "line": a list that the gateway owns, and that is ordered like a channel's
  * list. Their answers go to the closed channel's handle, and are dropped.
  *
  * The requests still count against the quotas of their user or address. The line's own memory counts there too.

@@ -4,7 +4,7 @@
  * one.
  *
  * Those who wait are served in turn, one request each. Who has had no place for queue_timeout_ms is told so, and a call
- * whose client cannot be told goes on waiting (E-216). A stream needs its place for its first call only; then it waits
+ * whose client cannot be told goes on waiting (E-9513). A stream needs its place for its first call only; then it waits
  * for its producer, which costs nothing here.
  *
  * An acknowledged call that is queued counts in its asker's struct queued_calls, and not in what the asker holds.

@@ -12,7 +12,7 @@ void put_user(struct buf *out, const struct asked *a, const struct json_limits *
 /* Appends one map entry. The value is converted as by put_raw_or_nil(). */
 void put_field(struct buf *out, const char *key, struct slice raw, const struct json_limits *lim);
 /* Like put_field(), for a field of the request. If a before hook has replaced the request, the value comes from the
- * hook's Request instead (E-042). */
+ * hook's Request instead (E-9501). */
 void put_asked(struct buf *out, const struct asked *a, const char *key, struct slice raw,
                const struct json_limits *lim);
 /* Returns a field of the Request that the before hook has returned, or the atom nil if the field is missing. */

@@ -68,7 +68,7 @@ defmodule Beamgate.Test.WebSocket do
     with {:ok, <<final::1, _::3, opcode::4, 0::1, short::7>>} <- read(socket, 2),
          {:ok, size} <- read_size(socket, short),
          {:ok, payload} <- read(socket, size) do
-      # The gateway refuses a call that has waited too long only if its client listens (E-216).
+      # The gateway refuses a call that has waited too long only if its client listens (E-9513).
       if opcode == @ping, do: send_frame(socket, @pong, payload)
 
       case {opcode, final, payload} do

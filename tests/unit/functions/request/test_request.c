@@ -589,7 +589,7 @@ static void a_before_hook_that_does_not_say_ok_rejects(void **state)
 #define HOOK_CONFIG(fields) "%{request_type: \"hooked\", service: \"svc\", nodes: [:svc@localhost], mfa: {M, :f, []}" fields "}"
 #define ADMINS_ONLY ", check_permission: {:role, [\"admin\"]}"
 
-/* E-042, E-024 want: roles are the session's or, when the service's own hook gives some, the hook's */
+/* E-9501, E-024 want: roles are the session's or, when the service's own hook gives some, the hook's */
 static void roles_of_a_hooks_request_take_the_place_of_the_sessions(void **state)
 {
     struct fake_world *w = *state;

@@ -1,4 +1,4 @@
-/* test_request_asking.c: for which nodes functions a request waits while releases differ, and how long (E-160). */
+/* test_request_asking.c: for which nodes functions a request waits while releases differ, and how long (E-9505). */
 #include "route_rig.h"
 
 #include "functions/routes/route_decision.h"

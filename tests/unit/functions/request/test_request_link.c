@@ -137,7 +137,7 @@ static void a_connection_that_fails_ends_the_wait(void **state)
         fake_request(w, "1", ASK("f"));
         w->coming = NULL;
         gateway_links_changed(w->gw);
-        if (strstr(functions[i], ":none")) /* E-216: it waits for any node. */
+        if (strstr(functions[i], ":none")) /* E-9514: it waits for any node. */
             timers_run(&w->timers, w->timers.now_us + 30000000, 0);
         assert_int_equal(gateway_in_flight(w->gw), 0);
     }
@@ -196,7 +196,7 @@ static void an_answer_that_has_run_out_is_asked_for_once(void **state)
     fake_answer(w, w->calls - 1, CALL_RETURN, "1");
 }
 
-/* E-160: the node may have answered before a deploy's new node came. */
+/* E-9505: the node may have answered before a deploy's new node came. */
 static void an_answer_that_new_offers_overtake_is_not_cached(void **state)
 {
     struct fake_world *w = *state;
@@ -214,7 +214,7 @@ static void an_answer_that_new_offers_overtake_is_not_cached(void **state)
     fake_answer(w, 4, CALL_RETURN, "1");
 }
 
-/* E-160: a question for one request's sake must neither shorten nor prolong the answer that the others use. */
+/* E-9505: a question for one request's sake must neither shorten nor prolong the answer that the others use. */
 static void an_early_question_that_fails_leaves_the_expiry_alone(void **state)
 {
     struct fake_world *w = *state;
@@ -276,7 +276,7 @@ static void the_first_answer_is_asked_for_once(void **state)
     }
 }
 
-/* E-160: what the library evaluates on the gateway is about the gateway. */
+/* E-9506: what the library evaluates on the gateway is about the gateway. */
 static void the_nodes_that_we_see_are_asked_of_nobody(void **state)
 {
     static const char *const forms[] = {"{Node, :list, []}", "{Node, :list, [:connected]}", "{Node, :list, [:visible]}",

@@ -238,7 +238,7 @@ static void an_async_call_with_a_retry_is_acknowledged_without_a_node(void **sta
     assert_true(is_acknowledged(1));
 }
 
-/* ---- catching up ---- */
+/* ---- catching up (E-175, E-9509) ---- */
 
 static void a_clients_calls_catch_up_one_at_a_time_and_in_order(void **state)
 {
@@ -524,7 +524,7 @@ static void catching_up_ends_at_half_of_the_clients_limit(void **state)
     assert_int_equal(refusals(), 3);
 }
 
-/* ---- nodes that boot ---- */
+/* ---- nodes that boot (E-9510, E-9511) ---- */
 
 static void acknowledged_calls_wait_for_the_end_of_a_boot(void **state)
 {

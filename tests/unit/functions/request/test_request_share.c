@@ -308,7 +308,7 @@ static void one_who_keeps_all_the_memory_he_may_leaves_some(void **state)
     }
 }
 
-/* Arguments are kept for another node or another round, which an acknowledged call may always need (E-216). */
+/* Arguments are kept for another node or another round, which an acknowledged call may always need (E-9515). */
 static void what_no_other_call_can_need_is_not_kept(void **state)
 {
     static const struct {

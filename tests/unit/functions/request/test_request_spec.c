@@ -1,4 +1,4 @@
-/* test_request_spec.c: which node's spec checks a request, and when that node is asked (E-1292). */
+/* test_request_spec.c: which node's spec checks a request, and when that node is asked (E-9503). */
 #include "unit.h"
 
 #include "fake_world.h"

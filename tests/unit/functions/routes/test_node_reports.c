@@ -1,4 +1,4 @@
-/* test_node_reports.c: what workers tell each other of nodes that have come up (E-171). */
+/* test_node_reports.c: what workers tell each other of nodes that have come up (E-9508). */
 #include "shared_rig.h"
 
 #include "functions/routes/unknown_nodes.h"

@@ -299,7 +299,7 @@ static void sticky_choices_can_be_walked(void **state)
     assert_int_equal(n, 2);
 }
 
-/* E-167 want: a choice holds for the functions with the same key and nodes, and says nothing about others. */
+/* E-9507 want: a choice holds for the functions with the same key and nodes, and says nothing about others. */
 static void sticky_is_shared_by_functions_with_the_same_key_and_nodes(void **state)
 {
     enum { USERS = 60 };
@@ -416,7 +416,7 @@ static void without_records_each_choice_is_the_hash(void **state)
     assert_string_equal(now, hashed);
 }
 
-/* E-167: another worker has had a newer answer of the nodes function, or a canary alone has the function. */
+/* E-9507: another worker has had a newer answer of the nodes function, or a canary alone has the function. */
 static void an_older_or_partial_list_replaces_no_node(void **state)
 {
     enum { USERS = 60 };
@@ -449,7 +449,7 @@ static void a_version_with_other_nodes_moves_no_value_of_the_latest(void **state
     assert_string_equal(now, put);
 }
 
-/* E-167: a node is known by its name; one that has left the list is chosen anew. */
+/* E-9507: a node is known by its name; one that has left the list is chosen anew. */
 static void sticky_follows_the_list_of_nodes(void **state)
 {
     struct fixture *f = *state;

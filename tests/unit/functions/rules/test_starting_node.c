@@ -1,4 +1,4 @@
-/* test_starting_node.c: what is called on a node that has just come up (E-181). */
+/* test_starting_node.c: what is called on a node that has just come up (E-9512). */
 #include "unit.h"
 
 #include "fake_world.h"
