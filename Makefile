@@ -83,11 +83,12 @@ PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC) c_src/system/%,$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))) \
        $(SYSTEM_SRC_$(SYSTEM))
+GENERATED_OBJ := $(BUILD)/node_code.o $(BUILD)/typed_client.o
 
 .PHONY: all build-deps requirements released install uninstall clean help help-all
 all: $(BUILD)/beamgate ## build the gateway
 
-$(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
+$(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(GENERATED_OBJ)
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
@@ -120,11 +121,16 @@ $(BUILD)/node_code.c: erl_src/embed_node_code.erl erl_src/node $(wildcard erl_sr
 	@echo "  ERLC  erl_src/node"
 	$(Q)ERL_FLAGS= ERL_AFLAGS= ERL_ZFLAGS= $(ESCRIPT) $< $@ $(sort $(filter erl_src/node/%.erl,$^))
 
-$(BUILD)/node_code.o: $(BUILD)/node_code.c
+# Users get the TypeScript client as one file.
+$(BUILD)/typed_client.c: rel/client $(wildcard rel/client/*) $(BUILD)/toolchain
+	@echo "  JOIN  rel/client"
+	$(Q)awk -f rel/client/join.awk rel/client/index.ts >$(@:.c=.ts)
+	$(Q)printf '#include "system/embed.h"\nEMBED("typed_client_source", "%s");\n' $(@:.c=.ts) >$@
+
+$(GENERATED_OBJ): %.o: %.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
-$(BUILD)/ops/ctl/ctl_types.o: rel/client/typed_client.ts
 $(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
 # The last release, from the history of this clone, for the tests of upgrades.

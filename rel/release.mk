@@ -7,7 +7,7 @@
 INSIDE := websockets:libwebsockets-dev cap:libcap-dev uv_a:libuv1-dev jansson:libjansson-dev yaml:libyaml-dev \
           nghttp2:libnghttp2-dev
 inside = $(foreach pair,$(INSIDE),$(word $(1),$(subst :, ,$(pair))))
-portable: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o $(PORTABLE_OBJ) ## the program that needs only glibc, OpenSSL and zlib, in build/gcc/portable (Debian 12)
+portable: $(SRC:c_src/%.c=$(BUILD)/%.o) $(GENERATED_OBJ) $(PORTABLE_OBJ) ## the program that needs only glibc, OpenSSL and zlib, in build/gcc/portable (Debian 12)
 	@echo "  LINK  $(BUILD)/portable/beamgate"
 	$(Q)rm -rf $(BUILD)/portable && mkdir $(BUILD)/portable
 	$(Q)$(CC) $(LDFLAGS_ALL) -Wl,--wrap=_lws_log -o $(BUILD)/portable/beamgate $^ $(EI_LIBS) \

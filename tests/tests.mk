@@ -6,7 +6,7 @@ PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/offers 
         c_src/hosted/join_ref.c c_src/hosted/move_pace.c c_src/hosted/move_rule.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
-LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
+LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(GENERATED_OBJ)
 # The gate also compiles the sources that this program lacks, such as those for other systems.
 OTHER_OBJ := $(PORTABLE_OBJ) $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out $(SRC),$(wildcard c_src/system/*.c)))
 UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c' 2>/dev/null)))

@@ -1,14 +1,12 @@
 // The generated TypeScript client on phoenix.js, for guide.js.
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { runInThisContext } = require("node:vm");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT } = require("../e2e/harness");
-const { compileClient } = require("../e2e/support/till");
+const { clientSource, compileClient } = require("../e2e/support/till");
 
-const { createClient } = runInThisContext(compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8")));
+const { createClient } = runInThisContext(compileClient(clientSource()));
 
 function connect(port, { cookie, target }) {
   class WithCookie extends WebSocket {

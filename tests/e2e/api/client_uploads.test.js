@@ -3,16 +3,15 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { File } = require("node:buffer");
-const fs = require("node:fs");
 const http = require("node:http");
 const { buffer, json } = require("node:stream/consumers");
 const { it } = require("node:test");
 const { runInThisContext } = require("node:vm");
-const { ROOT, eventually } = require("../harness");
+const { eventually } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
-const { compileClient } = require("../support/till");
+const { clientSource, compileClient } = require("../support/till");
 
-const CODE = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
+const CODE = compileClient(clientSource());
 const { createHttpClient } = runInThisContext(CODE);
 const NOT_RUN = { can_retry: false, outcome: "not_run" };
 

@@ -11,7 +11,7 @@ const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { ROOT, Run, atLast, eventually, sleep, within } = require("../harness");
 const { awaitTypes } = require("../support/descriptions");
-const { compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
+const { clientSource, compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
 
 const LIMIT = `rate_limiter:
   api_limits: [{service: till, request_type: limited, key: user_id, max_requests: 1, window_ms: 1000}]`;
@@ -649,12 +649,19 @@ it("knows no outcome on a node that is lost, and calls its streams interrupted",
   assert.equal((await client.attempt("till/sync", job())).error.outcome, "not_run");
 });
 
-it("compiles without the types of the DOM or of Node.js", () => {
+it("compiles without the types of the DOM or of Node.js, as one file and as its sources", () => {
   const ts = require("typescript");
   const options = { strict: true, skipLibCheck: true, types: [], lib: ["lib.es2020.d.ts"] };
   Object.assign(options, { target: ts.ScriptTarget.ES2020, module: ts.ModuleKind.NodeNext });
-  const program = ts.createProgram([`${ROOT}/rel/client/typed_client.ts`], options);
+  const roots = [`${ROOT}/rel/client/index.ts`, `${ROOT}/rel/client/joined.ts`];
+  const host = ts.createCompilerHost(options);
+  host.readFile = (name) => (name === roots[1] ? clientSource() : ts.sys.readFile(name));
+  const program = ts.createProgram(roots, options, host);
   assert.deepEqual(ts.getPreEmitDiagnostics(program).map((problem) => problem.messageText), []);
+  const checker = program.getTypeChecker();
+  const exportsOf = (root) => checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(root)));
+  const [listed, joined] = roots.map((root) => exportsOf(root).map(({ name }) => name));
+  assert.deepEqual(joined.sort(), listed.sort());
 });
 
 it("is not generated before a service has been loaded", async () => {

@@ -1,14 +1,12 @@
 // The pauses of the generated client's live(), with a held clock and a fetch that answers as the gateway does.
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { it } = require("node:test");
 const { runInThisContext } = require("node:vm");
-const { ROOT } = require("../harness");
 const { Tab } = require("../support/followers");
-const { compileClient } = require("../support/till");
+const { clientSource, compileClient } = require("../support/till");
 
-const CODE = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
+const CODE = compileClient(clientSource());
 const build = runInThisContext(`(setTimeout, clearTimeout, Date, Math) => ${CODE}`);
 const NOTICE = Buffer.from("event: next\ndata: true\n\n");
 const STEP_MS = 10;

@@ -11,13 +11,13 @@ const http = require("node:http");
 const { buffer } = require("node:stream/consumers");
 const { after, before, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
-const { ROOT, Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
+const { Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
 const { random } = require("../support/attack");
 const { awaitTypes } = require("../support/descriptions");
 const desk = require("../support/helpdesk");
 const { read } = require("../support/http_client");
 const { threshold } = require("../support/thresholds");
-const { compileClient } = require("../support/till");
+const { clientSource, compileClient } = require("../support/till");
 
 const [NEAR, FAR] = [desk.HOST, "far.example"];
 const BYTES = crypto.createHash("shake256", { outputLength: 600_000 }).update("a file").digest();
@@ -25,7 +25,7 @@ const LINE = `${"x".repeat(999)}\n`;
 const SEED = Number(process.env.SEED ?? 1);
 const INLINE_BYTES = threshold("files/upload.ex", "@inline_bytes");
 const ONE_WRITE_BYTES = threshold("files/download.ex", "@small_bytes");
-const CLIENT = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
+const CLIENT = compileClient(clientSource());
 
 let run, near, far, gateway, withWorkers;
 

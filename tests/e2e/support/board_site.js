@@ -8,10 +8,10 @@ const { runInThisContext } = require("node:vm");
 const { BINARY, ROOT } = require("../harness");
 const { Tab, connect } = require("./followers");
 const { RELEASE } = require("./releases");
-const { SECRET, compileClient, jwt } = require("./till");
+const { SECRET, clientSource, compileClient, jwt } = require("./till");
 
 const PACKAGE = "erl_src/lib/beamgate/service erl_src/lib/beamgate/service.ex";
-const CLIENT = "rel/client/typed_client.ts";
+const CLIENT = "rel/client";
 const BOARD = "tests/data/exposed/board.ex";
 const shell = promisify(exec);
 let started = 0;
@@ -25,7 +25,9 @@ async function buildReleases(run, earlierProgram = RELEASE.program) {
   async function build(name, cwd, binary) {
     const ebin = `${run.dir}/ebin-${name}`;
     await shell(`elixirc -o ${ebin} ${PACKAGE} ${BOARD}`, { cwd });
-    return { binary, ebin, client: runInThisContext(compileClient(fs.readFileSync(`${cwd}/${CLIENT}`, "utf8"))) };
+    const whole = `${cwd}/${CLIENT}/typed_client.ts`; // as in 2.0.0
+    const source = fs.existsSync(whole) ? fs.readFileSync(whole, "utf8") : clientSource(cwd);
+    return { binary, ebin, client: runInThisContext(compileClient(source)) };
   }
   return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, earlierProgram) };
 }

@@ -1,12 +1,10 @@
 // The generated client with a held clock, on a channel whose other end answers as a gateway does. Its live function
 // returns {user, row, version}, and "save" changes a row. A twin hears only of its own row, unless hearsAll is set.
 "use strict";
-const fs = require("node:fs");
 const { runInThisContext } = require("node:vm");
-const { ROOT } = require("../harness");
-const { compileClient } = require("./till");
+const { clientSource, compileClient } = require("./till");
 
-const CODE = compileClient(fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8"));
+const CODE = compileClient(clientSource());
 const build = runInThisContext(`(setTimeout, clearTimeout, Date, Math) => ${CODE}`);
 const settle = () => new Promise(setImmediate);
 

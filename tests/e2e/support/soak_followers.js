@@ -3,12 +3,12 @@
 // (F-5810, F-5812, F-7421, F-8542).
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT, atLast, eventually, sleep } = require("../harness");
+const { atLast, eventually, sleep } = require("../harness");
 const { QueryTab, loadAsInBrowser } = require("./query_tab");
 const { pause } = require("./soak_pace");
+const { clientSource } = require("./till");
 
 const DELAY_MS = 500;
 
@@ -57,7 +57,7 @@ const WAYS = [followByFetch, followByChannel, followByQuery];
 
 // Follows at the gateways in turn, until over() says so.
 async function followAlarms(ledger, over) {
-  const source = fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8");
+  const source = clientSource();
   const client = loadAsInBrowser(source);
   for (let n = 0; !over(); n++, await pause(1000)) {
     const { name, port } = ledger.gateways[n % ledger.gateways.length];

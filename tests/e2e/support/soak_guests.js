@@ -2,11 +2,9 @@
 // the functions for anyone, as nobody, and each stream that starts gives its own item (F-261 to F-265).
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { runInThisContext } = require("node:vm");
-const { ROOT } = require("../harness");
 const { pause } = require("./soak_pace");
-const { compileClient } = require("./till");
+const { clientSource, compileClient } = require("./till");
 
 function mayGuestsCall({ sockets }) {
   const [channel] = sockets[0].channels;
@@ -39,7 +37,7 @@ async function visit(api, settings, v) {
 
 // Visits the gateways in turn, until over() says so.
 async function callAsGuests(ledger, over) {
-  const source = fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8");
+  const source = clientSource();
   const { createHttpClient } = runInThisContext(compileClient(source));
   for (let n = 0; !over(); n++, await pause(1000)) {
     const { name, port, settings } = ledger.gateways[n % ledger.gateways.length];
