@@ -171,7 +171,7 @@ function drawCase(seed, id) {
     maybe(55, `${name}_at`, () => pick(["gateway", "gateway", "gateway", "gateway", "service", "nowhere"]));
   };
   maybe(40, "type", () => pick(["async", "stream", "none"]));
-  maybe(55, "returns", () => key(RETURNS));
+  maybe(55, "returns", () => (chance(15) ? "error_text" : key(RETURNS))); // After hooks mask errors too.
   if (c.type === "stream") maybe(55, "ending", () => key(ENDINGS));
   maybe(20, "permission", () => key(PERMISSIONS));
   hook(15, "before", BEFORE, 1);

@@ -9,6 +9,7 @@ const SOCKETS = 40;
 const withoutSuffix = (text) => text.replace(/~\w+-\d\b/g, "");
 const markersIn = (text) => [...new Set(text.match(/(?<=MARK_)\w+/g))].sort();
 const isAck = (push) => push.success && push.async;
+const isFirstChunk = (push) => push.result?.request_id;
 
 // Resolves with a function that returns what the client has seen. Call it when the gateway is idle, since a hook can
 // hide from the library's client that more is to come.
@@ -36,7 +37,7 @@ async function byChannel(gateway, c, { query, topic, payload }) {
     return {
       text: texts.join(),
       ok: hasReply && isWhole && pushes.every((push) => push.success),
-      value: c.type === "stream" ? pushes[1]?.result?.result : pushes.at(-1)?.result,
+      value: c.type === "stream" ? pushes.find(isFirstChunk)?.result.result : pushes.at(-1)?.result,
       canRetry: pushes.some((push) => push.can_retry),
     };
   };

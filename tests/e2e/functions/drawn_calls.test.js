@@ -3,7 +3,8 @@
 // states. One beamgate has the file that --import writes, and one has the default options.
 //
 // By default the library's outcomes and the imported file come from a recording. With PHOENIX_GEN_API=compare
-// (`make phoenix`) the real library plays ROUNDS cases of SEED, or only the case DRAWN. RECORD=1 records it.
+// (`make phoenix`) the real library plays ROUNDS cases of SEED, or only the case DRAWN, and each beamgate runs with
+// and without workers. RECORD=1 records the library.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -12,7 +13,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
-const { BINARY, ROOT, Run, eventually, freePort, patience, sleep } = require("../harness");
+const { BINARY, ROOT, Run, WORKERS, eventually, freePort, patience, sleep } = require("../harness");
 const { callOf, configsOf, drawCase, drawSettings } = require("../../gen_api/drawn_calls");
 const { outcomeOf, play } = require("../../gen_api/drawn_client");
 const { judge } = require("../../gen_api/drawn_judge");
@@ -35,7 +36,7 @@ const digest = crypto.createHash("sha256").update(JSON.stringify([cases, setting
 // The sections that the test gives both gateways.
 const OWN = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
-limits: {connects_per_s: 100000, connects_per_s_per_address: 100000}
+limits: {connects_per_s: 100000, connects_per_s_per_address: 100000, max_connections_per_user: 1000}
 http_api: {path: /api}
 `;
 const limitOf = (name) => `{service: drawn, request_type: ${name}, key: user_id, max_requests: 1, window_ms: 3600000}`;
@@ -124,7 +125,7 @@ async function playPass(gateway, suffix) {
 // Nothing waits for the after hook of an acknowledged call, so a missing run is given some time.
 async function judgePass(gateway, phase, theirs) {
   const outcomes = await playPass(gateway, `${gateway.name}-${phase.number}`);
-  const facts = { ...phase, name: gateway.name, isImported: gateway.name === "imported" };
+  const facts = { ...phase, name: gateway.name, isImported: gateway.name.startsWith("imported") };
   for (const end = Date.now() + patience(5000); ; await sleep(100)) {
     const calls = (await outcomes()).map((ours, i) => ({ ...facts, ...cases[i], ours, theirs: theirs[i] }));
     const verdicts = calls.map((call) => ({ ...call, ...judge(call) }));
@@ -176,8 +177,12 @@ before(async () => {
   if (MODE) await startLibrary();
   else readRecording();
   gateways = [];
-  for (const [name, text] of Object.entries({ imported: recording.imported, defaults: DEFAULTS }))
+  for (const [name, text] of Object.entries({ imported: recording.imported, defaults: DEFAULTS })) {
     gateways.push(await run.gateway(OWN + text, { name }));
+    if (!IS_FREE || WORKERS) continue;
+    const withWorkers = await run.gateway(`${OWN}${text}workers: 2\n`, { name: `${name}_workers` });
+    gateways.push(Object.assign(withWorkers, { workers: 2 }));
+  }
 });
 after(() => run?.stop());
 

@@ -11,7 +11,7 @@
 enum detail {
     DETAIL_CALL, /* A call has crashed or got no answer. Its reason may hold any value, so only an operator sees it. */
     DETAIL_RETURNED, /* The function has returned {error, Reason}. */
-    DETAIL_UNSHOWN,  /* It has returned {error, Reason, More}, of which the library shows nothing (E-193). */
+    DETAIL_UNSHOWN,  /* It has returned an error of which the library shows nothing (E-193, O-153). */
     DETAIL_STREAM,   /* A stream's producer has sent an error (E-148). */
     DETAIL_ENCODER   /* The result_encoder has returned an error, or has not answered. */
 };

@@ -487,6 +487,43 @@ static void options_give_details_and_the_library_fall_over(void **state)
     assert_frame(w, 0, ERROR_PUSH("r", "internal", "Internal Server Error: {:error, :other}", "false"));
 }
 
+static void detailed_like_the_library(struct gateway_options *o)
+{
+    o->set.detail_error = o->set.retry_on_error = TOGGLE_ON;
+}
+
+/* E-204, E-193, O-153 */
+static void detail_error_shows_no_more_than_the_library(void **state)
+{
+    struct fake_world *w = *state;
+    static const struct {
+        const char *fields;
+        enum call_outcome outcome;
+        const char *value, *error;
+    } rows[] = {{"", CALL_EXIT, "{{:badmatch, \"secret\"}, []}", "\"Internal Server Error: {:error, :rpc_exit}\""},
+                {"", CALL_RETURN, "{:EXIT, \"secret\"}", "\"Internal Server Error: {:error, :rpc_exit}\""},
+                {"", CALL_NODEDOWN, NULL, "\"Internal Server Error: {:error, :nodedown}\""},
+                {"", CALL_RETURN, "{:error, \"secret\", 1}", "\"Internal Server Error\""},
+                {", response_type: :stream, retry: 1", CALL_RETURN, "{:error, \"secret\"}", "\"Internal Server Error\""}};
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        fake_world_fini(w);
+        fake_world_init(w, detailed_like_the_library);
+        fake_function(w, "f", rows[i].fields);
+        fake_request(w, "1", ASK("f", "r", ""));
+        fake_answer(w, 0, rows[i].outcome, rows[i].value);
+        assert_non_null(strstr(w->frame[rows[i].fields[0] ? 2 : 0], rows[i].error));
+    }
+}
+
+/* E-208 */
+static void the_text_for_a_wrong_item_names_its_argument(void **state)
+{
+    struct fake_world *w = *state;
+    fake_function(w, "f", ", arg_types: %{\"ids\" => :list_num}, arg_orders: [\"ids\"]");
+    fake_request(w, "1", "{\"service\":\"svc\",\"request_type\":\"f\",\"request_id\":\"r\",\"args\":{\"ids\":[\"1,2\"]}}");
+    assert_frame(w, 1, "reply 7 1 error \"unsupported type of \\\"1,2\\\" in list for argument \\\"ids\\\"\"");
+}
+
 static void pass_reason(struct gateway_options *o)
 {
     o->set.pass_error_reason = TOGGLE_ON;
@@ -1123,6 +1160,8 @@ int main(void)
         T(an_oversized_payload_is_refused_with_its_size),
         T(options_give_details_and_the_library_fall_over),
         T(a_service_reason_may_reach_the_client),
+        T(detail_error_shows_no_more_than_the_library),
+        T(the_text_for_a_wrong_item_names_its_argument),
         T(a_before_hook_replaces_request_and_config),
         T(a_before_hook_may_reject),
         T(development_shows_what_a_before_hook_has_raised),
