@@ -1,5 +1,6 @@
 // Everything at once: gateways whose options are drawn from SEED, service nodes, clients that call every kind of
 // function, and around them all that an operator and a cluster do. A round lasts until each kind of event has happened.
+// Each seed also has a round in which a hidden value must never arrive.
 // SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. docs/internals/testing.md says how to add to it.
 // @check
 // @posix
@@ -14,6 +15,7 @@ const { Events, tick } = require("../support/soak_events");
 const { noFileIsLeft, transferFiles } = require("../support/soak_files");
 const { followAlarms } = require("../support/soak_followers");
 const { callAsGuests } = require("../support/soak_guests");
+const { hideValues } = require("../support/soak_hidden");
 const { visitApplication } = require("../support/soak_hosted");
 const { callByHttp } = require("../support/soak_http");
 const { kindsFor } = require("../support/soak_kinds");
@@ -179,3 +181,6 @@ for (let seed = SEED; seed < SEED + ROUNDS; seed++)
       await world.stop();
     }
   });
+
+for (let seed = SEED; seed < SEED + ROUNDS; seed++)
+  it(`lets no hidden value arrive, SEED=${seed}`, () => hideValues(seed));
