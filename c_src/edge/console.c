@@ -213,13 +213,20 @@ static void put_socket(struct buf *out, const struct socket_config *s)
     buf_puts(out, "]}");
 }
 
+static void put_port(struct buf *out, const struct console *c)
+{
+    buf_printf(out, "\"port\":%u,\"scheme\":\"%s\"", c->port, c->tls ? "https" : "http");
+}
+
 static void put_http_api(struct buf *out, const struct console *c)
 {
     const struct console_http_api *api = &c->http_api;
     buf_puts(out, ",\"http_api\":");
     put_member(out, '{', "path", slice_str(api->path));
     put_member(out, ',', "socket", slice_str(api->socket ? api->socket : c->sockets[0].path));
-    buf_printf(out, ",\"port\":%u,\"scheme\":\"%s\"}", api->port, api->tls ? "https" : "http");
+    buf_putc(out, ',');
+    put_port(out, c);
+    buf_putc(out, '}');
 }
 
 /* Returns the number in the parameter `from`, or 0. */
@@ -249,7 +256,13 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
     if (c->docs && (req->from->admin || function_docs_options(c->docs).spec_arguments))
         (void)function_docs_refresh(c->docs, NULL);
     res->content_type = "application/json; charset=utf-8";
-    buf_printf(out, "{%s\"sockets\":[", req->from->admin ? "\"admin\":true," : "");
+    buf_putc(out, '{');
+    if (req->from->admin) {
+        buf_puts(out, "\"admin\":true,");
+        put_port(out, c);
+        buf_putc(out, ',');
+    }
+    buf_puts(out, "\"sockets\":[");
     for (uint32_t i = 0; i < c->sockets_count; i++) {
         buf_puts(out, i ? "," : "");
         put_socket(out, &c->sockets[i]);

@@ -2,7 +2,7 @@
 import { chart } from "/chart.js";
 
 const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 100, ROUTES_SHOWN = 10;
-const ROWS_MAX = 200, HIDDEN_LOOK_MS = 10000, ROUTES_KEPT_S = 900;
+const ROWS_MAX = 200, HIDDEN_LOOK_MS = 10000, ROUTES_KEPT_S = 900, FAILURES_KEPT = 100;
 const PLAIN_NAMES = new Map([["lvu:*", "uploads of LiveViews"], ["lv:*", "other LiveViews"]]);
 const FAILED = ["internal", "timeout", "unavailable"];
 const REFUSED = ["invalid_request", "permission_denied", "rate_limited"];
@@ -47,13 +47,15 @@ function p99(buckets, fits = () => true) {
 
 // --- the parts of the page ---
 
-// Leaves what has not changed, and what somebody is selecting or has reached by the keyboard.
+// Leaves what has not changed. What somebody is selecting or has reached by the keyboard is left too, and marked.
 function update(element, ...children) {
   const selection = getSelection(), fresh = element.cloneNode();
   fresh.append(...children);
-  const inUse = (!selection.isCollapsed && element.contains(selection.anchorNode)) ||
-    element.querySelector("a:focus-visible");
-  if (!inUse && !fresh.isEqualNode(element)) element.replaceChildren(...fresh.childNodes);
+  const isSelected = !selection.isCollapsed && element.contains(selection.anchorNode);
+  const inUse = element.hasChildNodes() && (isSelected || element.querySelector("a:focus-visible"));
+  const hasChanged = !fresh.isEqualNode(element);
+  element.classList.toggle("paused", Boolean(hasChanged && inUse));
+  if (hasChanged && !inUse) element.replaceChildren(...fresh.childNodes);
 }
 
 // Returns a section with fill(rows, note). A title that begins with # is that of a column of numbers.
@@ -109,7 +111,7 @@ const tables = {
   channels: table("channels", "Channels", ["client", "topic", "LiveView", "state", "node"]),
   limits: table("limits", "Limits reached", ["since the start", "#times"]),
 };
-let page, timer, lastFailures;
+let page, timer, lastFailures, shownChecks;
 
 function showFindings(list) {
   // Only backticks around whole words mark code. Any other belongs to a name.
@@ -119,6 +121,10 @@ function showFindings(list) {
   const since = (s) => (s ? [make("small", { className: "soft" }, ` for ${age(Date.now() / 1000 - s)}`)] : []);
   const rows = list.map(({ severity, text, since_s }) =>
     row(severity === "error" ? "bad" : "warn", severity, [...marked(text), ...since(since_s)]));
+  // A selection may hold back a finding's figures, but never the verdict.
+  const checks = JSON.stringify(list.map(({ severity, check, text }) => [severity, check ?? text]));
+  if (checks !== shownChecks) findings.replaceChildren();
+  shownChecks = checks;
   update(findings, ...(list.length ? rows : [row("good", "healthy", ["The health checks find nothing wrong."])]));
 }
 
@@ -137,7 +143,7 @@ function requestId(id) {
   return element;
 }
 
-// Equal rows are shown once, with the time and the request id of the newest.
+// Equal rows are shown once, with the time and the request id of the newest. A full list may have dropped more of them.
 function showRecent({ failed, refused }) {
   const all = [...(kind.value === "refused" ? [] : failed), ...(kind.value === "failed" ? [] : refused)];
   const groups = new Map(), wanted = search.value.trim().toLowerCase();
@@ -147,8 +153,9 @@ function showRecent({ failed, refused }) {
     if (!groups.has(key)) groups.set(key, { ...f, times: 0, tone: failed.includes(f) ? "bad" : "warn" });
     groups.get(key).times++;
   }
+  const times = (f) => `${(f.tone === "bad" ? failed : refused).length < FAILURES_KEPT ? "" : "≥ "}${f.times}×`;
   const rows = [...groups.values()].slice(0, FAILURES_SHOWN).map((f) => [
-    new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}), `${f.times}×`,
+    new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}), times(f),
     pill(classOf(f), f.tone), named(f.service, f.function), f.node || null, requestId(f.request_id), f.reason]);
   tables.recent.fill(rows, rows.length ? "" : wanted ? "No matches." : "None since the start.");
 }
@@ -328,8 +335,7 @@ function showHosted(name, rows, columns) {
 }
 
 async function get(path) {
-  const response = await fetch(path, { signal: AbortSignal.timeout(5 * LOOK_MS) });
-  if (!response.ok) throw new Error(`${path} gives ${response.status}`);
+  const response = await page.ask(path);
   return path.endsWith(".json") ? response.json() : response.text();
 }
 
@@ -342,9 +348,9 @@ async function unreadiness() {
 }
 
 // The tables of states are hidden, since they would show a stopped gateway's nodes as up.
-function showSilence(error) {
+function showSilence(severity, why) {
   const since = looks.length ? ` The figures are from ${new Date(looks.at(-1).at * 1000).toLocaleTimeString()}.` : "";
-  showFindings([{ severity: "error", text: `The gateway does not answer: ${error.message}.${since}` }]);
+  showFindings([{ severity, text: why + since }]);
   page.element.classList.add("silent");
 }
 
@@ -375,15 +381,17 @@ async function show() {
 export async function look() {
   clearTimeout(timer);
   if (page.element.hidden || document.hidden) return;
-  await show().catch(showSilence);
+  const isOld = looks.length && Date.now() - looks.at(-1).at * 1000 > 3 * LOOK_MS; // The tab has been hidden.
+  if (isOld && !page.element.classList.contains("silent")) showSilence("warning", "Asking the gateway.");
+  await show().catch((error) => showSilence("error", error.message));
   clearTimeout(timer); // Two looks may overlap.
   timer = setTimeout(look, LOOK_MS);
 }
 
 // Builds the tab in `element`. formOf(service, type) returns the address of a function's form, if it has one, and
-// permissionOf(service, type) who may call it.
-export function start({ element, formOf, permissionOf, functionCount }) {
-  page = { element, formOf, permissionOf, functionCount };
+// permissionOf(service, type) who may call it. ask(path) resolves with a good response of the gateway.
+export function start({ element, ask, formOf, permissionOf, functionCount }) {
+  page = { element, ask, formOf, permissionOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
   for (const name of ["applications", "routes", "views", "sockets", "channels", "limits", "fleet", "releases", "load",
     "avoided"])

@@ -37,11 +37,15 @@ struct recent_failures {
     struct failure_ring failed, refused;
 };
 
-/* Add an entry in place of the oldest, and cut its texts. Do nothing if `all` is NULL. */
+/* Add an entry, and cut its texts. One function's entries push out others only until it has half of the places. Do
+ * nothing if `all` is NULL. */
 void recent_failure_add(struct recent_failures *all, const struct failure_texts *texts);
 void recent_refusal_add(struct recent_failures *all, const struct failure_texts *texts);
-/* Copies the entry that was added as this number, counted from 1, and returns its time by clock_now_us(). Returns 0 if
- * there is none, or if it has been overwritten. With to NULL it only returns the time. */
-uint64_t failure_ring_read(const struct failure_ring *ring, uint64_t number, struct recent_failure *to);
+
+/* The texts of f may lack their final zero. at_us is by clock_now_us(). */
+typedef void failure_visitor(void *ctx, const struct recent_failure *f, uint64_t at_us);
+/* Visits the entries that one ring would have kept of all these, the newest first. Returns BG_OK or BG_ENOMEM. */
+int failure_rings_each(const struct failure_ring *const *rings, size_t count, failure_visitor *visit,
+                       void *ctx) MUST_CHECK;
 
 #endif

@@ -11,8 +11,6 @@ struct function_docs;
 struct console_http_api {
     const char *path;   /* NULL if there is no HTTP API */
     const char *socket; /* socket whose authentication applies to callers; NULL: the first */
-    uint16_t port;      /* the port that clients use */
-    bool tls;           /* whether that port has TLS */
     bool (*offers)(const void *ctx, const struct fun_config *fc);
     const void *ctx;
 };
@@ -25,6 +23,8 @@ struct console {
     struct function_docs *docs; /* NULL: no descriptions */
     const struct socket_config *sockets;
     uint32_t sockets_count;
+    uint16_t port; /* the port of clients, which copied code uses */
+    bool tls;      /* whether that port has TLS */
     struct console_http_api http_api;
     struct buf script;
 };

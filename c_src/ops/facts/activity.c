@@ -100,37 +100,32 @@ void activity_put_history(const struct activity *a, uint64_t now_us, struct buf 
     }
 }
 
-static const struct failure_ring *ring_of(const struct activity *a, uint32_t page, bool refused)
+struct failure_list {
+    struct buf *out;
+    uint64_t now_us;
+    const char *comma;
+};
+
+static void put_failure(void *ctx, const struct recent_failure *f, uint64_t at_us)
 {
-    return refused ? &a->pages[page].failures.refused : &a->pages[page].failures.failed;
+    struct failure_list *list = ctx;
+    buf_printf(list->out, "%s{\"at_ms\":%" PRId64, list->comma, wall_ms_of(at_us, list->now_us));
+#define X(name, bytes)                                                                                                 \
+    buf_puts(list->out, ",\"" #name "\":");                                                                            \
+    json_put_text(list->out, slice_make(f->name, strnlen(f->name, bytes)));
+    FAILURE_TEXTS(X)
+#undef X
+    buf_putc(list->out, '}');
+    list->comma = ",";
 }
 
 static void put_newest(const struct activity *a, bool refused, uint64_t now_us, struct buf *out)
 {
-    uint64_t next[ACTIVITY_PAGES_MAX] = {0};
-    const char *comma = "";
+    const struct failure_ring *rings[ACTIVITY_PAGES_MAX];
     for (uint32_t page = 0; page < a->pages_count; page++)
-        next[page] = ring_of(a, page, refused)->count;
-    for (int n = 0; n < RECENT_FAILURES; n++) {
-        struct recent_failure f;
-        uint32_t newest = 0;
-        uint64_t newest_us = 0;
-        for (uint32_t page = 0; page < a->pages_count; page++) {
-            uint64_t at_us = failure_ring_read(ring_of(a, page, refused), next[page], NULL);
-            newest = at_us > newest_us ? page : newest;
-            newest_us = at_us > newest_us ? at_us : newest_us;
-        }
-        if (!newest_us || !failure_ring_read(ring_of(a, newest, refused), next[newest]--, &f))
-            continue;
-        buf_printf(out, "%s{\"at_ms\":%" PRId64, comma, wall_ms_of(newest_us, now_us));
-#define X(name, bytes)                                                                                                 \
-    buf_puts(out, ",\"" #name "\":");                                                                                  \
-    json_put_text(out, slice_make(f.name, strnlen(f.name, bytes)));
-        FAILURE_TEXTS(X)
-#undef X
-        buf_putc(out, '}');
-        comma = ",";
-    }
+        rings[page] = refused ? &a->pages[page].failures.refused : &a->pages[page].failures.failed;
+    if (failure_rings_each(rings, a->pages_count, put_failure, &(struct failure_list){out, now_us, ""}) != BG_OK)
+        out->failed = true;
 }
 
 void activity_put_failures(const struct activity *a, uint64_t now_us, struct buf *out)

@@ -32,13 +32,30 @@ defmodule Polls do
   @expose allow: :any_authenticated
   def echo(number, ids), do: %{seen: inspect({number, ids}), number: number}
 
+  @spec find(1..9_223_372_036_854_775_807) :: String.t()
+  @expose allow: :any_authenticated
+  def find(id), do: "ballot #{id}"
+
+  @spec hold(String.t(), boolean, pos_integer | :all, Date.t()) :: String.t()
+  @expose allow: :any_authenticated
+  def hold(title, secret, seats, day), do: inspect({title, secret, seats, day})
+
   @spec recount() :: :ok
   @expose allow: {:role, ["admin"]}, response_type: :none
   def recount, do: :ok
 
   @spec await_the_end_of_the_election() :: :ok
   @expose allow: :any_authenticated, response_type: :async, timeout: 300_000
-  def await_the_end_of_the_election, do: Process.sleep(:infinity)
+  def await_the_end_of_the_election do
+    :pg.join(Polls.Followers, :election, self())
+    receive do: (:over -> :ok)
+  end
+
+  def end_the_election, do: Enum.each(:pg.get_members(Polls.Followers, :election), &send(&1, :over))
+
+  @spec flood(non_neg_integer) :: Enumerable.t(pos_integer)
+  @expose allow: :any_authenticated, timeout: 300_000
+  def flood(count), do: Stream.concat(ballots(count), Stream.repeatedly(fn -> Process.sleep(:infinity) end))
 
   @spec ballots(non_neg_integer) :: Enumerable.t(pos_integer)
   @expose allow: :any_authenticated

@@ -114,7 +114,9 @@ describe("the console page", needsBrowser, () => {
     await choose("add");
     assert.match(await page.locator("#args").innerText(), /a num.*\n.*b num/s);
     await at("search").fill("nothing has this name");
-    assert.equal(await at("list").innerText(), "");
+    assert.equal(await at("list").innerText(), "No function matches.");
+    await at("search").fill("user_service · add");
+    await at("list").getByRole("button", { name: "add", exact: true }).waitFor();
   });
 
   it("sends a request and shows its result, arguments and frames", async () => {

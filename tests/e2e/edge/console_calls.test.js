@@ -15,7 +15,7 @@ const { SECRET, jwt, startLine } = require("../support/till");
 const PASSWORD = "open sesame";
 const SLOW = "await_the_end_of_the_election";
 const errors = [];
-let run, node, gateway, line, browser, page;
+let run, node, admin, gateway, line, browser, page;
 
 const at = (id) => page.getByTestId(id);
 const cards = () => at("cards").locator("article");
@@ -51,6 +51,43 @@ async function press(button, words) {
   return card;
 }
 
+async function startGateway({ path = "/socket", password = PASSWORD } = {}) {
+  fs.writeFileSync(`${run.dir}/admin_token`, password, { mode: 0o600 });
+  gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+admin: {port: ${admin}, token_file: ${run.dir}/admin_token}
+drain: {timeout_ms: 600000}
+sockets:
+  - path: ${path}
+    auth: [{type: param, param: user_id, roles_path: roles}, {type: none}]
+    channels: [{topic: "api:*", event: api, broadcasts: true, functions: ["*/*"]}]
+  - path: /tokens
+    auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}]
+    channels: [{topic: "api:*", functions: ["*/*"]}]
+services: [{service: polls, nodes: [polls@127.0.0.1], module: Polls, function: get_config}]`);
+  await awaitTypes(gateway); // The page draws its forms anew when the descriptions arrive.
+}
+
+async function stopGateway() {
+  await node.run("Polls.end_the_election()"); // Its calls would hold the drain.
+  await gateway.stop();
+}
+
+async function restart(changes) {
+  await stopGateway();
+  await startGateway(changes);
+}
+
+// Counts the page's layouts from now on.
+async function countLayouts() {
+  const session = await page.context().newCDPSession(page);
+  await session.send("Performance.enable");
+  const read = async () => (await session.send("Performance.getMetrics")).metrics.find((m) => m.name === "LayoutCount");
+  const [first, begun] = [await read(), performance.now()];
+  // The page draws ten times a second at most, so a slow machine may have more layouts, but none for each message.
+  return async () => (await read()).value - first.value - (performance.now() - begun) / 25;
+}
+
 before(async () => {
   if (needsBrowser.skip) return;
   run = await Run.start();
@@ -58,21 +95,8 @@ before(async () => {
   await promisify(execFile)("elixirc", compile);
   node = await run.beam("polls");
   await node.run(`Code.prepend_path("${run.dir}"); Polls.start()`);
-  const admin = await freePort();
-  fs.writeFileSync(`${run.dir}/admin_token`, PASSWORD, { mode: 0o600 });
-  gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
-listen: {address: 127.0.0.1, port: @PORT@}
-admin: {port: ${admin}, token_file: ${run.dir}/admin_token}
-drain: {timeout_ms: 600000}
-sockets:
-  - path: /socket
-    auth: [{type: param, param: user_id, roles_path: roles}, {type: none}]
-    channels: [{topic: "api:*", event: api, functions: ["*/*"]}]
-  - path: /tokens
-    auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}]
-    channels: [{topic: "api:*", functions: ["*/*"]}]
-services: [{service: polls, nodes: [polls@127.0.0.1], module: Polls, function: get_config}]`);
-  await awaitTypes(gateway); // The page draws its forms anew when the descriptions arrive.
+  admin = await freePort();
+  await startGateway();
   line = await startLine(admin, 0);
   browser = await launchBrowser();
 });
@@ -160,6 +184,27 @@ for (const [name, script] of Object.entries(SCRIPTS))
       await hasFollowers("0");
       assert.equal(await refused.getAttribute("data-state"), "failed");
     });
+
+    it("follows a result again after the gateway's restart, and says meanwhile that it is not current", async () => {
+      await node.run("Polls.set(1)");
+      await choose("count");
+      const card = await press("follow", "following");
+      await stopGateway();
+      await card.getByText(/^waiting to follow again/).waitFor();
+      assert.equal(await card.getByText("not current").isVisible(), true);
+      await picture("waiting");
+      await node.run("Polls.set(2)");
+      await startGateway();
+      await card.getByText("following, 2 results").waitFor();
+      assert.deepEqual([await pieces(card), await card.getByText("not current").isVisible()], [["1", "2"], false]);
+      await hasFollowers("1");
+
+      await at("param-user_id").fill("another");
+      await press("send", "ok");
+      await card.getByText("not current").waitFor();
+      assert.equal(await card.getAttribute("data-state"), "ended");
+      await hasFollowers("0");
+    });
   });
 
 describe("the console's form and views", needsBrowser, () => {
@@ -196,6 +241,94 @@ describe("the console's form and views", needsBrowser, () => {
     assert.deepEqual(await pieces(await press("send", "ok")), []);
   });
 
+  it("lays the page out for many pieces at once, and stops a fast stream", async () => {
+    await at("clear").click();
+    await page.getByText("All frames").click();
+    await choose("ballots", { count: "2000" });
+    const layouts = await countLayouts();
+    const card = await press("send", "2000 pieces");
+    assert.ok((await layouts()) < 30, `${await layouts()} layouts beyond those of the time`);
+    const shown = await pieces(card);
+    assert.deepEqual([shown.length, shown[0], shown.at(-1)], [500, "1501", "2000"]);
+
+    await choose("flood", { count: "5000" });
+    const endless = await press("send", "\\d+ pieces");
+    await picture("fast");
+    await endless.getByRole("button", { name: "Stop" }).click();
+    await endless.getByText(/^stopped/).waitFor();
+    assert.ok((await at("cards").locator("*").count()) < 3000);
+  });
+
+  it("keeps a flood of broadcasts in one card for each event, and the followed result beside them", async () => {
+    await node.run("Polls.set(0)");
+    await choose("count");
+    const [count, followed] = [await cards().count(), await press("follow", "following")];
+    const layouts = await countLayouts();
+    const broadcast = `:rpc.call(:"beamgate@127.0.0.1", Beamgate, :broadcast, ["api:lobby", event, %{"n" => n}])`;
+    assert.equal(await node.run(`Enum.uniq(for n <- 1..1000, event <- ["up", "down"], do: ${broadcast})`), "[:ok]");
+    await eventually(async () => (await at("cards").getByText(/^1000 events/).count()) === 2, "all have arrived");
+    assert.ok((await layouts()) < 30, `${await layouts()} layouts beyond those of the time`);
+    assert.equal(await cards().count(), count + 3);
+    await picture("broadcasts");
+    await followed.getByRole("button", { name: "Stop" }).click();
+    await at("clear").click();
+  });
+
+  it("keeps a long integer exact in the form, and in copied code that calls the port of clients", async () => {
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await choose("find", { id: "9223372036854775808" });
+    await at("send").click();
+    assert.equal(await complaint("id"), "expected integer from 1 up to 9223372036854775807");
+    await at("arg-id").fill("1234567890123456789");
+    await at("copy-js").dblclick();
+    const copied = () => page.evaluate("navigator.clipboard.readText()");
+    await eventually(async () => /find/.test(await copied()), "the code is copied");
+    const code = await copied();
+    assert.ok(code.includes(`"ws://127.0.0.1:${gateway.port}/socket"`), code);
+
+    const client = await browser.newPage();
+    await client.goto(`http://127.0.0.1:${gateway.port}/health`);
+    await client.addScriptTag({ path: SCRIPTS["phoenix.js"] });
+    const logged = client.waitForEvent("console", { predicate: (m) => m.type() === "log", timeout: atLast(15000) });
+    await client.evaluate(code.replace(/^import .*/, "const { Socket } = Phoenix;") + "null");
+    assert.equal((await (await logged).args()[0].jsonValue()).result, "ballot 1234567890123456789");
+    await client.close();
+    await at("copy-js").getByText("JavaScript").waitFor();
+  });
+
+  it("sends only what has been entered, and takes a bare word where the type has one", async () => {
+    await choose("hold", { seats: "all", day: "2027-01-31" });
+    assert.match(await page.locator("#args").innerText(), /\bday date\b/);
+    await picture("form");
+    const missing = await press("send", "failed");
+    assert.match(await missing.locator("details").first().textContent(), /\{ "seats": "all", "day": "2027-01-31" \}/);
+    await at("arg-title").fill('""');
+    await at("arg-secret").selectOption("false");
+    assert.deepEqual(await pieces(await press("send", "ok")), ['"{\\"\\", false, :all, ~D[2027-01-31]}"']);
+    for (const [name, args] of Object.entries({ number: { number: "1e400" }, ids: { number: "1", ids: "[1e400]" } })) {
+      await choose("echo", args);
+      await at("send").click();
+      assert.match(await complaint(name), /too large/);
+    }
+  });
+
+  it("keeps the socket and its token when the page is loaded again", async () => {
+    await at("socket").selectOption("/tokens");
+    await at("param-token").fill(jwt("ann"));
+    await choose("whoami");
+    await page.reload();
+    assert.deepEqual(await pieces(await press("send", "ok")), ['"ann"']);
+    await at("socket").selectOption("/socket");
+  });
+
+  it("shows a result inside a small phone's screen", async () => {
+    await page.setViewportSize({ width: 390, height: 720 });
+    await choose("echo", { number: "1", ids: "[1, 2, 3]" });
+    const { y, height } = await (await press("send", "ok")).locator(".pieces").boundingBox();
+    await picture("phone-result");
+    assert.ok(y > 0 && y + height <= 720, `it is at ${y}`);
+  });
+
   it("breaks no name inside a word on a phone", async () => {
     const linesOfName = (element, name) => {
       const range = new globalThis.Range();
@@ -228,6 +361,7 @@ describe("the console's form and views", needsBrowser, () => {
     await open();
     await at("tab-live").click();
     await at("table-nodes").getByText("up", { exact: true }).waitFor();
+    await at("findings").locator("span").last().selectText();
     line.isDown = true;
     line.cut();
     await at("findings").getByText(/does not answer.*The figures are from/).waitFor();
@@ -238,6 +372,62 @@ describe("the console's form and views", needsBrowser, () => {
     line.isDown = false;
     await at("status").getByText("not connected").waitFor();
     await at("tab-live").click();
+    await at("table-nodes").waitFor();
+  });
+
+  it("lists a call without a user by its service, and says that a table waits while it has the focus", async () => {
+    const refuse = async (request_id) => {
+      const conn = await (await Conn.open(gateway, "vsn=2.0.0")).join();
+      await conn.call("whoami", {}, { service: "polls", request_id });
+      await conn.close();
+    };
+    await at("tab-live").click();
+    await refuse("guest");
+    await page.keyboard.press("Tab");
+    await at("table-recent").getByRole("row", { name: /polls · whoami.*guest/ }).getByRole("link").focus();
+    await refuse("later");
+    const note = () => at("table-recent").evaluate((table) => globalThis.getComputedStyle(table, "::after").content);
+    await eventually(async () => /Not current/.test(await note()), "the table is marked");
+    await picture("paused");
+    await at("tab-live").focus();
+    await at("table-recent").getByText("later").waitFor();
+    assert.equal(await note(), "none");
+  });
+
+  it("does not say joined while the gateway is frozen, and says it again afterwards", async () => {
+    await at("tab-calls").click();
+    await node.run("Polls.set(0)");
+    await choose("count");
+    const card = await press("follow", "following");
+    gateway.process.kill("SIGSTOP");
+    try {
+      await at("status").getByText("does not answer").waitFor();
+      assert.equal(await card.getByText("not current").isVisible(), true);
+      await picture("frozen");
+    } finally {
+      gateway.process.kill("SIGCONT");
+    }
+    await at("status").getByText("joined").waitFor();
+    await card.getByText("not current").waitFor({ state: "hidden" });
+    await card.getByRole("button", { name: "Stop" }).click();
+  });
+
+  it("takes the sockets of a restarted gateway, and says that its token has changed", async () => {
+    await at("tab-calls").click();
+    await choose("count");
+    const card = await press("follow", "following");
+    await restart({ path: "/moved" });
+    await card.getByText("ended: the gateway has no socket /socket any more").waitFor();
+    await choose("whoami");
+    assert.deepEqual(await pieces(await press("send", "ok")), ['"console"']);
+
+    await restart({ password: "another" });
+    await at("status").getByText("The admin token has changed").waitFor();
+    await at("tab-live").click();
+    await at("findings").getByText("The admin token has changed").waitFor();
+    await picture("token");
+    await restart();
+    await page.reload();
     await at("table-nodes").waitFor();
   });
 

@@ -86,6 +86,14 @@ it("the last 100 refusals of all workers are kept in order, and push out no fail
   assert.equal(failed.length, 2);
 });
 
+it("one function's refusals leave those of another in the list", async () => {
+  await startAnew();
+  await conns[0].call("echo", {}, { request_id: "other" });
+  const ids = await failAndRefuse();
+  const { refused } = await read("failures");
+  assert.deepEqual(refused.map((f) => f.request_id), [...ids.reverse().slice(0, 99), "other"]);
+});
+
 it("the figures add up all workers, and they and the failures outlast an upgrade without findings", async () => {
   await startAnew();
   await failAndRefuse();
