@@ -70,7 +70,7 @@ defmodule DocsTest do
     functions = described(Described)
     assert functions["find/2"]["doc"] == "Finds one."
     assert functions["find/1"] == functions["find/2"]
-    assert [%{"reason" => "not_found"}, %{"reason" => "late", "details" => details}] = functions["find/2"]["errors"]
+    assert [%{"reason" => "not_found"}, %{"reason" => "late", "payload" => details}] = functions["find/2"]["errors"]
     assert details["properties"] == %{"ms" => %{"type" => "integer"}}
     assert Map.keys(functions["find/2"]) == ["doc", "errors", "named", "result", "spec"]
   end

@@ -310,15 +310,16 @@ const EVENTS = {
   }),
 };
 
-async function playEvents(vault) {
-  const { r, witness } = vault;
+// The events have a source of chance to themselves, since the number of calls depends on timing.
+async function playEvents(vault, r) {
+  const { witness } = vault;
   await vault.awaitNodes();
   await Promise.all([vault.callAll(), vault.visitRoom()]);
   for (const names = Object.keys(EVENTS); names.length; ) {
     vault.inspectNotesAndLogs();
     [witness.event] = names.splice(r.below(names.length), 1);
     console.log(`     progress: ${witness.event}`);
-    await EVENTS[witness.event](vault, r);
+    await EVENTS[witness.event](vault, random(r.below(2 ** 32)));
     await vault.awaitNodes();
     await vault.visitRoom();
   }
@@ -332,7 +333,8 @@ async function hideValues(seed) {
   try {
     await vault.start();
     const callers = Array.from({ length: 6 }, (_, i) => vault.callAtRandom(random(seed * 1000 + i)));
-    const error = await Promise.all([playEvents(vault), ...callers]).then(() => {}, (thrown) => thrown);
+    const events = playEvents(vault, random(seed * 1000 + callers.length));
+    const error = await Promise.all([events, ...callers]).then(() => {}, (thrown) => thrown);
     vault.inspectNotesAndLogs();
     const faults = [vault.witness.verdict(), error?.stack].filter(Boolean);
     assert.ok(faults.length === 0, faults.join("\n"));

@@ -8,7 +8,7 @@
 #define FUNCTION(name)                                                                                                 \
     "\"f/0\":{\"result\":{\"type\":\"object\"},\"named\":{\"result\":" REF(                                            \
         name) ",\"errors\":["                                                                                          \
-              "{\"reason\":\"not_found\",\"details\":" REF("Missing") "},{\"reason\":\"odd\",\"details\":" REF(        \
+              "{\"reason\":\"not_found\",\"payload\":" REF("Missing") "},{\"reason\":\"odd\",\"payload\":" REF(        \
                   "Inner") "}]}},"                                                                                     \
                            "\"Missing\":{},\"Inner\":{}"
 
