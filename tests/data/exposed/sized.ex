@@ -54,6 +54,13 @@ defmodule Sized do
   @expose allow: :any_authenticated
   def items(count, from, to), do: numbers(count, from, to)
 
+  # A hand-written stream, whose structs the gateway has to send back for their encoding.
+  def rows(count, bytes, %{stream_pid: pid}) do
+    for n <- 1..count, do: send(pid, {:result, %Sized.Row{n: text("#{n} ", bytes)}})
+    send(pid, {:last_result, nil})
+    {:ok, "first"}
+  end
+
   @spec nested(non_neg_integer()) :: term()
   @expose allow: :any_authenticated
   def nested(0), do: %Sized.Row{n: 0}

@@ -23,7 +23,7 @@ const HISTORY = 100;
 
 // Only rates and bounds on what a client holds are raised.
 const settings = (more) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
-listen: {address: 127.0.0.1, port: @PORT@, http2: true}
+listen: {address: 127.0.0.1, port: @PORT@, http2: true, gzip: true}
 sockets:
   - path: /socket
     user_id_param: user_id
@@ -31,10 +31,11 @@ sockets:
     long_poll_ms: 15000
     timeout_ms: 600000
     channels:
-      - {topic: "api:*", event: api, in_order: false, functions: ["sized/*", "many/*"]}
+      - {topic: "api:*", event: api, in_order: false, functions: ["sized/*", "many/*", "raw/*"]}
       - {topic: "news:*", broadcasts: true, require_user: true, history: {size: ${HISTORY}}}
       - {topic: "chat:*", event: api, relay: {group: "{topic_rest}", create: public}}
 services: [{service: sized, nodes: [svc@127.0.0.1], module: Sized, function: get_config}]
+functions: [{match: sized/text, read_only: true}]
 pubsub: {names: [MyApp.PubSub]}
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["sized/*", "many/*"]}
@@ -53,11 +54,12 @@ class Client {
     this.conn = conn;
   }
 
+  // A topic of null stands for any.
   async next(topic, wanted) {
     for (;;) {
       const [, ref, its, event, payload] = JSON.parse(await this.conn.inbox.take());
       assert.ok(event !== "phx_error", `${its} has ended`);
-      if (its === topic && wanted(event, payload)) return { ref, payload };
+      if ((topic ?? its) === its && wanted(event, payload)) return { ref, payload };
     }
   }
 
@@ -98,9 +100,9 @@ class Client {
 
   call = async (type, args) => (await this.callAll([[type, args]]))[0];
 
-  async stream(type, args) {
+  async stream(type, args, to) {
     const items = [];
-    this.send(type, args);
+    this.send(type, args, to);
     assert.equal((await this.answer()).result, "init");
     for (let chunk; (chunk = await this.answer()).has_more; ) items.push(chunk.result);
     return items;
@@ -217,6 +219,9 @@ async function hear(client, topic, count) {
   return { texts: heard.map(({ payload }) => payload.text), position: heard.at(-1).ref };
 }
 
+const broadcastOf = (topic, text) =>
+  `%{__struct__: Phoenix.Socket.Broadcast, topic: "${topic}", event: "news", payload: %{text: ${text}}}`;
+
 const broadcast = (topic, unit, sizes) =>
   svc.run(`for n <- [${sizes}] do
     TestPubSub.broadcast("${topic}", "news", %{text: Sized.text(${JSON.stringify(unit)}, n)})
@@ -225,6 +230,47 @@ const broadcast = (topic, unit, sizes) =>
 describe("whatever its bytes, the client gets the whole of", () => {
   it("a result", () =>
     forBytes(callers, BYTES, async (way, args) => assertSame(await way.call("text", args), plain(args))));
+
+  it("a result beyond all thresholds, by every way", async () => {
+    for (const [name, way] of Object.entries(callers))
+      await forSizes({ [name]: way }, (_, size) => [size + 100000], BYTES.slice(-1), async (_, bytes, r) => {
+        const args = { unit: drawUnit(r), bytes };
+        assertSame(await way.call("text", args), plain(args));
+      });
+  });
+
+  it("a result by GET, whose ETag depends on its last byte", () =>
+    forBytes({ GET: null }, BYTES, async (_, { unit, bytes }) => {
+      const get = (n) => {
+        const path = `/api/sized/text?user_id=u1&unit=${encodeURIComponent(unit)}&bytes=${n}`;
+        return post(gateway, path, "", { authorization: null, "accept-encoding": "gzip" }, { method: "GET" });
+      };
+      const [first, again, longer] = await Promise.all([bytes, bytes, bytes + 1].map(get));
+      assertSame(first.json, textOf(unit, bytes));
+      assert.deepEqual([again, longer].map(({ headers }) => headers.etag === first.headers.etag), [true, false]);
+      assert.ok(bytes < 2000 || first.size < bytes / 2, "it was compressed");
+    }));
+
+  // So much fills the kernel's buffers, and the gateway's queue has to be written in parts.
+  it("results and broadcasts that have waited for their reader", async () => {
+    for (const [name, client] of Object.entries(channels).filter(([, { conn }]) => conn.ws.pause))
+      await forSizes({ [name]: client }, (_, count) => [count], [30], async (_, count, r) => {
+        const [topic, unit] = [`news:${serial++}`, drawUnit(r)];
+        const sizes = Array.from({ length: 2 * count }, () => r.pick(upTo(600000)));
+        await client.join(topic);
+        client.conn.ws.pause();
+        await broadcast(topic, unit, sizes.slice(count));
+        for (const bytes of sizes.slice(0, count)) client.send("text", { unit, bytes });
+        await channels["long polling"].call("text", { unit, bytes: 1 });
+        client.conn.ws.resume();
+        const frames = [];
+        while (frames.length < sizes.length) frames.push(await client.next(null, (event) => event !== "phx_reply"));
+        const texts = sizes.map((bytes) => textOf(unit, bytes));
+        assertSame(frames.flatMap(({ payload }) => payload.text ?? []), texts.slice(count));
+        assertSame(frames.flatMap(({ payload }) => payload.result ?? []).sort(), texts.slice(0, count).sort());
+        await client.leave(topic);
+      });
+  });
 
   it("a result that an after hook has changed", () =>
     forBytes(callers, BYTES, async (way, args) => assertSame(await way.call("hooked", args), [plain(args)])));
@@ -302,6 +348,19 @@ describe("whatever their number, the client gets", () => {
         assertSame(await way.stream("items", args), numbers(args.count));
     }));
 
+  it("the structs of a hand-written stream", async () => {
+    const rows = `TestPusher.fun("raw", "rows", :rows, [{"count", :num}, {"bytes", :num}],
+      mfa: {Sized, :rows, []}, response_type: :stream, request_info: true, timeout: 120_000)`;
+    const push = `TestPusher.push(:"${gateway.node}", TestPusher.config("raw", "1.0.0", [${rows}]), timeout: 60_000)`;
+    assert.equal(await svc.run(push), "{:ok, :accepted}");
+    await forCounts(channels, Infinity, async (client, count) => {
+      for (const bytes of [5, 300]) {
+        const [, ...items] = await client.stream("rows", { count: count + 20, bytes }, { service: "raw" });
+        assertSame(items, numbers(count + 20).map(({ n }) => ({ n: textOf(`${n} `, bytes) })));
+      }
+    });
+  });
+
   it("the levels above a struct", () =>
     forCounts(callers, 64, async (way, depth) => {
       const nested = JSON.parse(`${"[".repeat(depth)}{"n":0}${"]".repeat(depth)}`);
@@ -314,6 +373,16 @@ describe("whatever their number, the client gets", () => {
       const again = `"k${1 + r.below(count)}":0,"k${count}":0`;
       const result = await way.call("same", `{"value":{${members},"inner":{${members},${again}},${again}}}`);
       assert.deepEqual(result, JSON.parse(`{${members},"inner":{${members}}}`));
+    }));
+
+  it("broadcasts with structs among plain ones, in order", () =>
+    forCounts(channels, 256, async (client, count, r) => {
+      const topic = `news:${serial++}`;
+      await client.join(topic);
+      await svc.run(`for row <- Sized.numbers(${count + 4}, ${1 + r.below(3)}, ${count + 2}),
+        do: TestPubSub.send_all("${topic}", ${broadcastOf(topic, "row")}, Phoenix.Channel.Server)`);
+      assertSame((await hear(client, topic, count + 4)).texts, numbers(count + 4));
+      await client.leave(topic);
     }));
 
   it("the broadcasts that it has missed", () =>

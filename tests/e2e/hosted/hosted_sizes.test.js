@@ -15,7 +15,7 @@ const { PollConn } = require("../support/poller");
 const { assertSame, bytesAround, drawUnit, forSizes, textOf, thresholdsOf } = require("../support/sized_values");
 
 const BYTES = thresholdsOf("hosted_sizes", "Bytes");
-const SETTINGS = `listen: {port: @PORT@}
+const SETTINGS = `listen: {port: @PORT@, gzip: true}
 applications:
   - {nodes: [pages@127.0.0.1], endpoint: Pages.Endpoint, hosts: [pages.test], pages: true, pages_plain: true,
      asset_cache: true}

@@ -51,7 +51,11 @@ async function watch(topic) {
 }
 
 // A user with many tabs has presences on both sides of a piece's end.
-const KEYS = { "users with one presence": (n) => `u${n}`, "users with seven": (n) => `u${Math.floor(n / 7)}` };
+const KEYS = {
+  "users with one presence": (n) => `u${n}`,
+  "users with seven": (n) => `u${Math.floor(n / 7)}`,
+  "one user": () => "u",
+};
 
 it("early and late clients see each presence of a node", () =>
   forCounts(KEYS, /^presence/, async (keyOf, count, r) => {
