@@ -7,7 +7,7 @@ const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { ROOT, Run, atLast, eventually, freePort } = require("../harness");
+const { ROOT, Run, atLast, eventually, freePort, httpGet } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { awaitTypes } = require("../support/descriptions");
 const { SECRET, jwt, startLine } = require("../support/till");
@@ -410,6 +410,14 @@ describe("the console's form and views", needsBrowser, () => {
     await at("status").getByText("joined").waitFor();
     await card.getByText("not current").waitFor({ state: "hidden" });
     await card.getByRole("button", { name: "Stop" }).click();
+  });
+
+  it("says where the token belongs, and makes a browser ask for it only when the page is opened", async () => {
+    const refusal = (headers) => httpGet(admin, "/", { headers: { authorization: "Basic bWU6bm8=", ...headers } });
+    const { status, headers, body } = await refusal({});
+    assert.deepEqual([status, headers["www-authenticate"]], [401, 'Basic realm="beamgate"']);
+    assert.match(body, /admin\.token_file[^]*as the password[^]*Authorization: Bearer/);
+    assert.match((await refusal({ "x-requested-with": "console" })).headers["www-authenticate"], /^Bearer /);
   });
 
   it("takes the sockets of a restarted gateway, and says that its token has changed", async () => {

@@ -97,14 +97,6 @@ describe("the port for operators", () => {
     assert.match((await scrape()).body, /\nbeamgate_admin_refused_total 6\n/);
   });
 
-  it("says how to give the token", async () => {
-    const { headers, body } = await get("/");
-    assert.match(body, /admin\.token_file[^]*as the password[^]*Authorization: Bearer/);
-    assert.match(headers["www-authenticate"], /^Basic /);
-    const ofConsole = await get("/", { "x-requested-with": "console", authorization: "outdated" });
-    assert.match(ofConsole.headers["www-authenticate"], /^Bearer /);
-  });
-
   it("has the console, which may use the sockets there; the port for clients has neither", async () => {
     const basic = { authorization: `Basic ${Buffer.from(`me:${TOKEN}`).toString("base64")}` };
     assert.match((await get("/", basic)).body, /beamgate console/);
