@@ -205,6 +205,7 @@ function drawCase(seed, id) {
 function withoutRaces(c) {
   const drop = (...names) => names.forEach((name) => [name, `${name}_at`].forEach((key) => delete c[key]));
   if (c.returns === "hangs") drop("callback", "endless", "retry");
+  if (c.returns === "hangs" && c.nodes === "local") drop("nodes"); // The library may kill it before it has begun.
   if (c.before === "hangs") drop("after");
   if (c.after === "hangs") drop("before", "encoder");
   if (c.callback) drop("limited"); // The library may ask a stopped node, so either of two calls may be the first.

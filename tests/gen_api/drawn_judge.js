@@ -48,6 +48,7 @@ const hasNoNode = ({ c, hasCodeNode, hasSecond }) =>
 const hasOddBeforeHook = ({ c, isImported }) => c.before === "nil" || (c.before === "ok" && !isImported);
 const encodesBareResult = (c) => (c.encoder || c.before === "sets_encoder") && /^bare_/.test(c.returns);
 const onlyWeAsk = ({ ours, theirs }) => ours.runs.includes("callback") && !theirs.runs.includes("callback");
+const namesUserAsGuest = (c) => c.guest && c.channel === "open" && c.forged === "user_id";
 const FAILING = ["raises", "exits", "hangs"];
 
 // The differences that the specification states: its fact, the flags that it explains, and the calls that have it.
@@ -60,6 +61,9 @@ const STATED = [
   ["E-042", ["fails"], (call) => hasOddBeforeHook(call) && isRefused(call)],
   ["E-056", ["fails"], (call) => call.c.callback === "throws_true" && isRefused(call)],
   ["E-024", ["fails"], (call) => call.c.permission === "role" && call.c.forged === "user_roles" && isRefused(call)],
+  ["E-002", ["passes other arguments"], ({ c }) => namesUserAsGuest(c)],
+  ["E-002", ["fails"], (call) => namesUserAsGuest(call.c) && isRefused(call)],
+  ["E-002", SERVES, ({ c }) => namesUserAsGuest(c) && c.limited],
   ["E-044", ["fails", "shows rejection"], ({ c, ours }) => c.after === "succeed" && ours.times === 0],
   ["E-0441", ["fails", "gives another result", "shows encoder_error"], ({ c }) => encodesBareResult(c)],
 
@@ -78,6 +82,7 @@ const STATED = [
   ["E-114", SERVES, ({ c }) => c.argument === "datetime" && /Z$/.test(c.value)],
   ["E-127", SERVES, ({ c }) => c.argument === "atom_keys" && c.value?.a !== undefined],
   ["E-160", SERVES, ({ c }) => c.nodes === "strings"],
+  ["E-229", CHUNKS, ({ c }) => c.returns === "ok_date"],
   ["E-032", ["passes other arguments"], ({ c }) => c.versions === "prerelease"],
 ];
 
