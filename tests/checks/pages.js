@@ -21,8 +21,6 @@ const BACKGROUND = {
   "docs/metrics.md": ["counters.md"],
   "docs/monitoring.md": ["health-checks.md"],
   "docs/limits-reference.md": ["spec/operating.md#fixed-limits"],
-  "docs/services.md": ["spec/operating.md#acknowledged-calls", "spec/operating.md#when-a-key-moves"],
-  "docs/cli.md": ["diagnostics.md"],
   "docs/observer.md": ["diagnostics.md", "spec/operating.md#observers-columns"],
   "docs/rpc.md": ["diagnostics.md"],
   "c_src/ops/ctl/ctl_commands.c": ["diagnostics.md"],

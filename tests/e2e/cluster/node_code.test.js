@@ -1,4 +1,4 @@
-// How the gateway's code gets to a node, and that docs/security.md names all of it.
+// How the gateway's code gets to a node, and that docs/internals/spec/node-code.md names all of it.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
@@ -10,7 +10,7 @@ const { Conn } = require("../client");
 const { passesNodeTests } = require("../support/node_tests");
 const { startWorkers } = require("../support/workers_rig");
 
-const page = fs.readFileSync(path.join(ROOT, "docs/security.md"), "utf8");
+const page = fs.readFileSync(path.join(ROOT, "docs/internals/spec/node-code.md"), "utf8");
 const section = page.split("## What runs on your nodes")[1].split("\n## ")[0];
 const LISTED = [...section.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
 const covers = (entry, name) => (entry.endsWith("*") ? name.startsWith(entry.slice(0, -1)) : name === entry);
@@ -71,7 +71,7 @@ it("each file of erl_src/node passes its own tests", async (t) => {
   await passesNodeTests(run);
 });
 
-it("security.md names each file of erl_src/node, and no other", () => {
+it("node-code.md names each file of erl_src/node, and no other", () => {
   const files = fs.readdirSync(path.join(ROOT, "erl_src/node")).filter((name) => name.endsWith(".erl"));
   const modules = files.map((name) => path.basename(name, ".erl"));
   assert.deepEqual(modules.filter((name) => !isListed(name)), []);
@@ -116,7 +116,7 @@ http_api: {path: /api}\npubsub: {names: [App.PubSub]}\n`,
     assert.deepEqual(code.slice(2).filter((name) => !loaded.includes(name)), []);
   });
 
-  it("has nothing new that security.md does not name", async () => {
+  it("has nothing new that node-code.md does not name", async () => {
     const conn = await Conn.open(gateway, "vsn=2.0.0");
     const added = (await traces(svc)).filter((name) => !own.includes(name));
     await conn.close();

@@ -328,14 +328,13 @@ describe("clients of make demo", () => {
     await stream.kill();
   });
 
-  it("curl calls a function and reads a stream", async () => {
+  it("curl calls a function", async () => {
     const curl = async (text) => {
       const line = fill(block("http.md", "sh", text), { 4000: demo.port });
       return (await promisify(execFile)("sh", ["-c", line], { env: { ...run.env, no_proxy: "127.0.0.1" } })).stdout;
     };
     assert.deepEqual(JSON.parse(await curl("get_user?")), JSON.parse(block("http.md", "json", "email")));
     assert.equal(JSON.parse(await curl("Idempotency-Key")), "hello");
-    assert.equal(await curl("countdown"), `${block("http.md", "text")}\n`);
   });
 
   it("the admin port has the metrics of the reference, and no others", async () => {

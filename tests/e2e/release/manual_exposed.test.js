@@ -14,7 +14,7 @@ const { JSON_STAND_IN, dependency } = require("../support/mix_project");
 
 const EXAMPLES = [
   ["services.md", "report"], ["expose.md", "whoami"], ["openapi.md", "get_user"], ["expose.md", "order"],
-  ["http.md", "words"], ["mcp.md", "cancel"],
+  ["http.md", "words"], ["mcp.md", "cancel"], ["expose.md", "plan"],
 ];
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
@@ -101,6 +101,13 @@ it("expose.md: maps have atom keys, and wrong values are refused", async () => {
     assert.equal((await order(wrong)).status, 400);
   assert.deepEqual((await call("shop/get_user", { id: "1" })).json, { id: "1", name: "Ada" });
   assert.equal((await call("shop/get_user", { id: "2" })).status, 404);
+});
+
+it("expose.md: a default tells an omitted argument from null", async () => {
+  const plan = async (args) => (await call("shop/plan", args)).text;
+  assert.equal(await plan({}), '"unchanged"');
+  assert.equal(await plan({ due_on: null }), "null");
+  assert.equal(await plan({ due_on: "2027-01-08" }), '"2027-01-08"');
 });
 
 it("expose.md: an export pages by key, and resumes", async () => {
