@@ -482,7 +482,8 @@ static bool can_take_json(const struct request *r)
 
 bool encoding_keeps_structs(const struct request *r)
 {
-    return r->fc->exposure != NOT_EXPOSED && !request_has_stream(r) && (service_reads_result(r) || client_wants_terms(r));
+    const bool may_convert = r->fc->exposure != NOT_EXPOSED && !request_has_stream(r);
+    return may_convert && (service_reads_result(r) || client_wants_terms(r));
 }
 
 static bool suits_call(const struct request *r)

@@ -164,6 +164,13 @@ defmodule Beamgate.Files.Transfer do
   defp split(""), do: []
   defp split(rest), do: [rest]
 
+  @doc "Is `File.stat/1` without the node's one file server."
+  @spec stat(Path.t()) :: {:ok, File.Stat.t()} | {:error, term()}
+  def stat(path) do
+    with {:ok, record} <- :file.read_file_info(IO.chardata_to_string(path), [:raw, time: :posix]),
+         do: {:ok, File.Stat.from_record(record)}
+  end
+
   @doc "Opens a file, which stays open until this process ends. Returns its size, and exactly that many bytes in parts."
   @spec open_file!(Path.t()) :: {non_neg_integer(), Enumerable.t()}
   def open_file!(path) do
