@@ -21,6 +21,7 @@ const BACKGROUND = {
   "docs/metrics.md": ["counters.md"],
   "docs/monitoring.md": ["health-checks.md"],
   "docs/limits-reference.md": ["spec/operating.md#fixed-limits"],
+  "docs/troubleshooting.md": ["spec/operating.md#what-a-call-waits-for"],
   "docs/observer.md": ["diagnostics.md", "spec/operating.md#observers-columns"],
   "docs/rpc.md": ["diagnostics.md"],
   "c_src/ops/ctl/ctl_commands.c": ["diagnostics.md"],
