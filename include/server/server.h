@@ -28,7 +28,7 @@ struct server *server_new_process(const struct server_config *config, const char
 /* Serves until it is stopped. Returns the exit code. */
 int server_run(struct server *s);
 /* As SIGTERM: clients are closed with 1012 in batches, then the node leaves the cluster, then server_run() returns.
- * Asked a second time, it returns at once, unless it is a worker. */
+ * Asking again changes nothing; only a second signal cuts the stop short. */
 void server_stop(struct server *s);
 void server_free(struct server *s);
 

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <signal.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -46,23 +47,20 @@ static struct server *start(const struct server_config *c)
     return s;
 }
 
-/* What happens to a server after a while: times calls to server_stop(). */
+/* Stops a server after a while. */
 struct stopper {
     struct timer timer;
     struct server *server;
-    unsigned times;
 };
 
 static void on_stopper(struct timer *t)
 {
-    struct stopper *st = container_of(t, struct stopper, timer);
-    for (unsigned i = 0; i < st->times; i++)
-        server_stop(st->server);
+    server_stop(container_of(t, struct stopper, timer)->server);
 }
 
-static int run_and_stop(struct server *s, uint64_t delay_us, unsigned times)
+static int run_and_stop(struct server *s, uint64_t delay_us)
 {
-    struct stopper st = {.timer = {.fn = on_stopper}, .server = s, .times = times};
+    struct stopper st = {.timer = {.fn = on_stopper}, .server = s};
     s->timers.now_us = clock_now_us();
     assert_int_equal(timer_arm_in(&s->timers, &st.timer, delay_us), BG_OK);
     return server_run(s);
@@ -89,7 +87,7 @@ static void a_server_that_is_told_to_stop_ends_with_0(void **state)
     struct server_config *c = config("one", 0, 5000);
     struct server *s = start(c);
     assert_true(server_port(s) > 0);
-    assert_int_equal(run_and_stop(s, 20000, 1), EXIT_STOPPED);
+    assert_int_equal(run_and_stop(s, 20000), EXIT_STOPPED);
     server_free(s);
     config_free(c);
 }
@@ -100,8 +98,8 @@ static void two_servers_live_in_one_process(void **state)
     struct server_config *c1 = config("one", 0, 5000), *c2 = config("two", 0, 5000);
     struct server *s1 = start(c1), *s2 = start(c2);
     assert_int_not_equal(server_port(s1), server_port(s2));
-    assert_int_equal(run_and_stop(s1, 1000, 1), EXIT_STOPPED);
-    assert_int_equal(run_and_stop(s2, 1000, 1), EXIT_STOPPED);
+    assert_int_equal(run_and_stop(s1, 1000), EXIT_STOPPED);
+    assert_int_equal(run_and_stop(s2, 1000), EXIT_STOPPED);
     server_free(s1);
     server_free(s2);
     config_free(c1);
@@ -133,15 +131,27 @@ static void a_server_that_never_ran_can_be_freed(void **state)
     server_free(NULL);
 }
 
-static void asked_a_second_time_it_stops_at_once(void **state)
+/* Within a second of the first signal, another counts as the same one. */
+static void on_signal_due(struct timer *t)
+{
+    assert_int_equal(raise(SIGTERM), 0);
+    assert_int_equal(timer_arm_in(&container_of(t, struct stopper, timer)->server->timers, t, 1100000), BG_OK);
+}
+
+static void at_a_second_signal_it_stops_at_once(void **state)
 {
     (void)state;
-    struct server_config *c = config("one", 0, 60000);
-    struct server *s = start(c);
+    struct server_config *c = config("one", 0, 120000);
+    c->drain.delay_ms = 60000;
+    struct server *s = server_new(c, "cookie", true, &(struct err){0});
+    assert_non_null(s);
+    struct stopper st = {.timer = {.fn = on_signal_due}, .server = s};
     int fd = silent_client(server_port(s));
-    uint64_t before = clock_now_us();
-    assert_int_equal(run_and_stop(s, 50000, 2), EXIT_FORCED);
+    uint64_t before = s->timers.now_us = clock_now_us();
+    assert_int_equal(timer_arm_in(&s->timers, &st.timer, 50000), BG_OK);
+    assert_int_equal(server_run(s), EXIT_FORCED);
     assert_true(clock_now_us() - before < 40000000); /* it would have had a minute */
+    timer_disarm(&s->timers, &st.timer);
     server_free(s);
     close(fd);
     config_free(c);
@@ -155,7 +165,7 @@ static void a_client_that_does_not_answer_is_dropped_after_the_drain_timeout(voi
     struct server_config *c = config("one", 0, 300);
     struct server *s = start(c);
     int fd = silent_client(server_port(s));
-    assert_int_equal(run_and_stop(s, 50000, 1), EXIT_FORCED);
+    assert_int_equal(run_and_stop(s, 50000), EXIT_FORCED);
     ssize_t n = read(fd, got, sizeof(got));
     assert_true(n > 4);
     assert_non_null(memmem(got, (size_t)n, "\x03\xf4", 2)); /* 1012 */
@@ -212,7 +222,7 @@ static void a_missing_service_holds_up_readiness_but_no_start(void **state)
     int systemd = systemd_socket();
     struct server_config *c = config_with("one", 0, 5000, "false", MISSING_SERVICE);
     struct server *s = start(c);
-    assert_int_equal(run_and_stop(s, 50000, 1), EXIT_STOPPED);
+    assert_int_equal(run_and_stop(s, 50000), EXIT_STOPPED);
     const char *text = told(systemd);
     assert_non_null(strstr(text, "READY=1\n"));
     assert_non_null(strstr(text, "STATUS=not ready: 0 of 1 services loaded; missing: billing\n"));
@@ -358,7 +368,7 @@ int main(void)
         cmocka_unit_test(two_servers_live_in_one_process),
         cmocka_unit_test(a_port_that_is_taken_is_told_and_leaves_nothing_behind),
         cmocka_unit_test(a_server_that_never_ran_can_be_freed),
-        cmocka_unit_test(asked_a_second_time_it_stops_at_once),
+        cmocka_unit_test(at_a_second_signal_it_stops_at_once),
         cmocka_unit_test(a_client_that_does_not_answer_is_dropped_after_the_drain_timeout),
         cmocka_unit_test(it_is_ready_when_it_is_registered_and_has_no_services_to_wait_for),
         cmocka_unit_test(a_missing_service_holds_up_readiness_but_no_start),
