@@ -174,6 +174,8 @@ uint64_t pulled_service_next_us(const struct pulled_service *s);
 struct slice pulled_service_version(const struct pulled_service *s);
 /* Returns the node's pulled offer if that counts, or NULL. */
 const struct offer *pull_offer(const struct node_pull *p);
+/* Has pull_index_review() run in the loop's next turn. */
+void pull_plan_review(struct config_puller *puller);
 /* Arms the node's timer. */
 void pull_step_in(struct node_pull *p, uint64_t ms);
 /* Returns how long a function must have been missing before it is removed (S-058). */
@@ -218,12 +220,8 @@ void pull_lend_answers(struct pulled_service *s);
 
 /* ---- pull_index.c ---- */
 
-/* Ends the pull of an index with the node's answer, which is a list. */
-void pull_index_take(struct node_pull *p, struct slice names);
 /* Adds the services that the indexes name, and removes the retired ones. */
 void pull_index_review(struct config_puller *puller);
-/* Has that done in the loop's next turn. */
-void pull_index_plan_review(struct config_puller *puller);
 /* Gives the services that were found under this index's name its present nodes and applications. */
 void pull_index_renew_found(const struct pulled_service *index);
 /* Marks the index's services as retired. */

@@ -10,8 +10,6 @@
 #include "base/log.h"
 #include "codec/term_pairs.h"
 
-enum { NAMES_MAX_BYTES = PULL_SERVICES_MAX * (FUN_CONFIG_NAME_MAX + 8) };
-
 /* ---- what the nodes have named ---- */
 
 static struct term_reader read_names(struct slice list)
@@ -38,24 +36,6 @@ static bool repeats_names(const struct node_pull *p)
         if (slice_eq(buf_slice(&earlier->names), buf_slice(&p->names)))
             return earlier != p;
     return false;
-}
-
-/* A review adds and frees services, so it must not run inside a pull. */
-void pull_index_plan_review(struct config_puller *puller)
-{
-    int rc = timer_arm_in(puller->o.timers, &puller->review, 0);
-    assert_always(rc == BG_OK);
-}
-
-void pull_index_take(struct node_pull *p, struct slice names)
-{
-    buf_reset(&p->names);
-    if (names.len <= NAMES_MAX_BYTES)
-        buf_add_slice(&p->names, names);
-    if (p->names.len == names.len)
-        pull_end(p, PULL_COMPLETE);
-    else
-        pull_fail(p, "no room for the names of its services", CALL_RETURN, SLICE_NONE);
 }
 
 /* ---- who serves a name ---- */
@@ -191,7 +171,7 @@ void pull_index_restore(struct pulled_service *index, struct slice saved)
         if (is_free(config_puller_find(index->puller, name)))
             add_found(index, name);
     slice_cstr(index->o->self, index->delivered_by, sizeof(index->delivered_by));
-    pull_index_plan_review(index->puller);
+    pull_plan_review(index->puller);
 }
 
 uint64_t pull_index_changed_us(const struct pulled_service *index)
