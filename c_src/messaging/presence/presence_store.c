@@ -73,12 +73,6 @@ void presence_log_no_room(const struct presence_budget *b, struct slice topic)
                 "topic=%s bytes=%zu hint=\"raise limits.max_presence_bytes\"", log_text(topic), b->bytes);
 }
 
-struct slice presence_node(const struct presence *p)
-{
-    struct fields f;
-    return read_fields(p->value, &f) == BG_OK ? f.pid.node : SLICE_NONE;
-}
-
 /* What Elixir's to_string/1 makes of the usual keys (T-004). */
 static int put_key(struct buf *out, struct slice key)
 {

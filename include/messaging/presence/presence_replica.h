@@ -67,8 +67,6 @@ static inline bool presence_is_there(const struct presence *p)
 }
 /* Warns that a presence in the topic is not shown for want of memory. */
 void presence_log_no_room(const struct presence_budget *b, struct slice topic);
-/* Returns the name of the node that tracks it. */
-struct slice presence_node(const struct presence *p);
 
 struct presence_replica;
 
