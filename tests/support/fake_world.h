@@ -272,7 +272,7 @@ static inline void fake_world_init(struct fake_world *w, void (*adjust)(struct g
     o.timers = &w->timers;
     o.metrics = &w->metrics;
     o.call = (struct call_ops){w, fake_node_up, fake_begin, fake_begin, fake_commit, fake_abort, fake_cancel, fake_nodes,
-                               fake_label, fake_node_ready, fake_load, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
+                               fake_label, fake_node_ready, fake_load, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
     o.client = (struct client_ops){
         .ctx = w, .session = fake_session, .push_begin = fake_push_begin, .push_end = fake_push_end, .reply = fake_reply};
     o.stream = (struct stream_ops){w, fake_stream_open, fake_stream_put_pid, fake_stream_told, fake_stream_close, NULL};

@@ -9,8 +9,6 @@
 #include "base/log.h"
 #include "config/key_watch.h"
 
-enum { LOOK_MS = 3600000 };
-
 static uv_loop_t loop;
 static struct metrics metrics;
 static struct key_watches watches = {.loop = &loop, .metrics = &metrics};
@@ -84,7 +82,7 @@ static int begin(void **state)
     log_set_level(LOG_ERROR);
     assert_int_equal(uv_loop_init(&loop), 0);
     list_init(&watches.all);
-    watch = key_watch_new(&watches, &(struct key_watch_options){&kind, path, paths, 2, LOOK_MS});
+    watch = key_watch_new(&watches, &(struct key_watch_options){&kind, path, paths, 2});
     look(1);
     return 0;
 }
