@@ -10,7 +10,7 @@
 
 #include "base/hex.h"
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/utf8.h"
 
 enum { METHOD_MAX = 16 };
 

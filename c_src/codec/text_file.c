@@ -2,7 +2,7 @@
 #include "codec/text_file.h"
 
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/utf8.h"
 
 int text_file_read(const char *path, size_t max, struct buf *out, struct stat *st, struct err *e)
 {

@@ -4,7 +4,7 @@
  * other.
  */
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/utf8.h"
 #include "text_scan.h"
 
 #define STOP_4(n) [n] = 1, [(n) + 1] = 1, [(n) + 2] = 1, [(n) + 3] = 1

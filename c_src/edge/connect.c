@@ -12,7 +12,6 @@
 #include "base/log.h"
 #include "codec/query_term.h"
 #include "edge/client_question.h"
-#include "edge/phoenix_socket.h"
 #include "edge/connect_info.h"
 
 enum { KEY_MAX = 64, REASON_MAX = 200, KEYS_LOOK_US = 50000, KEYS_WAIT_US = 8000000 };
