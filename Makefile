@@ -73,9 +73,10 @@ EI_LIBS = $(EI_LDFLAGS) -L$(ERL_INTERFACE)/lib -lei
 LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = $(SYSTEM_LDFLAGS) $(SAN) $(LDFLAGS)
 
+CODEC := $(addprefix codec/,text json http term channel tls)
 REQUEST := $(addprefix functions/request/,record report quotas load nodes checks answer) functions/request
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
-LAYERS := system base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
+LAYERS := system base $(CODEC) auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes $(REQUEST) functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
           server server/workers server/fleet server/credentials server/health

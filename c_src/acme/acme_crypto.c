@@ -7,7 +7,7 @@
 #include <openssl/x509v3.h>
 #include <time.h>
 
-#include "codec/base64.h"
+#include "codec/text/base64.h"
 
 enum { P256_BYTES = 32, SIGNATURE_DER_MAX = 80 };
 

@@ -15,7 +15,7 @@
 #include "base/blob.h"
 #include "base/gather.h"
 #include "base/text.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 #include "functions/services/executor.h"
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };

@@ -5,7 +5,7 @@
 #include "json_hash.h"
 
 #include "base/map.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 struct container {
     uint64_t before; /* hash up to the beginning of an object */

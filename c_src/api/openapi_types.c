@@ -1,7 +1,7 @@
 /* openapi_types.c: writes the parts of the OpenAPI document that come from the types of functions. */
 #include "openapi_types.h"
 
-#include "codec/plain_schema.h"
+#include "codec/json/plain_schema.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/json_schema.h"
 

@@ -2,8 +2,8 @@
 #include "auth/id_template.h"
 
 #include "auth/session_token.h"
-#include "codec/base64.h"
-#include "codec/topic.h"
+#include "codec/channel/topic.h"
+#include "codec/text/base64.h"
 
 static bool names_user(const char *template)
 {

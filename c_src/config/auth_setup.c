@@ -5,7 +5,7 @@
 #include "config/auth_setup.h"
 
 #include "base/map.h"
-#include "codec/text_file.h"
+#include "codec/text/text_file.h"
 #include "net/http_client.h"
 
 static const struct {

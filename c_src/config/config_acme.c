@@ -7,7 +7,7 @@
 
 #include "acme/acme_store.h"
 #include "base/text.h"
-#include "codec/ip_address.h"
+#include "codec/text/ip_address.h"
 #include "net/http_client.h"
 
 enum { HTTP_PORT = 80, HTTPS_PORT = 443, NAME_BYTES_MAX = 253, LABEL_BYTES_MAX = 63 };

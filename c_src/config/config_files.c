@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "codec/text_file.h"
+#include "codec/text/text_file.h"
 #include "config/auth_setup.h"
 #include "config/tls_setup.h"
 #include "config_acme.h"

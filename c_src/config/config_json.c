@@ -2,7 +2,7 @@
 #include "config/config_json.h"
 
 #include "base/file.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "config_document.h"
 #include "config_schema.h"
 

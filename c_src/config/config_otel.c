@@ -14,8 +14,8 @@
 
 #include "base/file.h"
 #include "base/text.h"
-#include "codec/baggage.h"
-#include "codec/http_head.h"
+#include "codec/http/baggage.h"
+#include "codec/http/http_head.h"
 #include "net/http_client.h"
 
 enum { ONE_IN_MAX = 1000000000 };

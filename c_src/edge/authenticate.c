@@ -12,9 +12,9 @@
 #include "base/log.h"
 #include "base/recent_failures.h"
 #include "base/text.h"
-#include "codec/base64.h"
-#include "codec/json.h"
-#include "codec/origin.h"
+#include "codec/text/base64.h"
+#include "codec/json/json.h"
+#include "codec/text/origin.h"
 
 /* --- origin (P-009) ----------------------------------------------------------------------------------------------- */
 

@@ -14,9 +14,9 @@
 #include <stdlib.h>
 
 #include "base/recent_failures.h"
-#include "codec/term.h"
-#include "codec/toon.h"
-#include "codec/transcode.h"
+#include "codec/term/term.h"
+#include "codec/json/toon.h"
+#include "codec/term/transcode.h"
 #include "functions/request/request_decode.h"
 
 /* As the library's channels end (terms without version byte). */

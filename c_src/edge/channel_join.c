@@ -6,8 +6,8 @@
 
 #include "base/outcomes.h"
 #include "base/recent_failures.h"
-#include "codec/json_skim.h"
-#include "codec/topic.h"
+#include "codec/json/json_skim.h"
+#include "codec/channel/topic.h"
 
 static const struct slice json_null = SLICE_LIT("null");
 static const struct slice json_empty = SLICE_LIT("{}");

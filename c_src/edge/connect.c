@@ -10,7 +10,7 @@
 
 #include "auth/id_template.h"
 #include "base/log.h"
-#include "codec/query_term.h"
+#include "codec/term/query_term.h"
 #include "edge/client_question.h"
 #include "edge/connect_info.h"
 

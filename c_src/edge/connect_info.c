@@ -3,9 +3,9 @@
 #include "edge/connect_info.h"
 
 #include "base/text.h"
-#include "codec/origin.h"
-#include "codec/term.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term.h"
+#include "codec/term/term_pairs.h"
+#include "codec/text/origin.h"
 
 /* An IPv4 address has four numbers, any other has eight. */
 void remote_put_address(struct buf *out, const struct client_source *from)

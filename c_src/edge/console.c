@@ -1,9 +1,9 @@
 /* console.c: serves the console. Its only file is read once, at the start, so no request can name a file. */
 #include "edge/console.h"
 
-#include "codec/json.h"
-#include "codec/text_file.h"
-#include "codec/transcode.h"
+#include "codec/json/json.h"
+#include "codec/term/transcode.h"
+#include "codec/text/text_file.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/permission.h"
 #include "functions/rules/twin.h"

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "codec/toon.h"
+#include "codec/json/toon.h"
 
 enum {
     SLICE_US = 1000,

@@ -12,8 +12,8 @@
  */
 #include "edge/history_copy.h"
 
-#include "codec/json.h"
-#include "codec/term_pairs.h"
+#include "codec/json/json.h"
+#include "codec/term/term_pairs.h"
 
 enum { PAGE_BYTES = 256 * 1024, TOPIC_BYTES = 768 * 1024 };
 

@@ -2,7 +2,7 @@
 #include "https_redirect.h"
 
 #include "base/log.h"
-#include "codec/origin.h"
+#include "codec/text/origin.h"
 #include "edge/http_routes.h"
 
 enum { HTTP_PORT = 80, HTTPS_PORT = 443 };

@@ -12,8 +12,8 @@
 
 #include "base/log.h"
 #include "base/slots.h"
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 #include "edge/remote_ask.h"
 
 enum { PENDING_MAX = 100000, QUEUE_MESSAGES_MAX = 64, QUEUE_BYTES_MAX = 64 * 1024, RESPONSE_MAX = 64 * 1024, HEADER = 5 };

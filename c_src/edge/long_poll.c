@@ -23,7 +23,7 @@
 #include "base/blob.h"
 #include "base/outcomes.h"
 #include "base/slots.h"
-#include "codec/base64.h"
+#include "codec/text/base64.h"
 #include "edge/upgrade.h"
 #include "kept_answer.h"
 #include "net/throttle.h"

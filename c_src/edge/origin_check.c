@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#include "codec/origin.h"
+#include "codec/text/origin.h"
 #include "edge/authenticate.h"
 #include "edge/client_question.h"
 #include "edge/connect_info.h"

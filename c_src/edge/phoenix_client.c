@@ -9,8 +9,8 @@
 
 #include <stdlib.h>
 
-#include "codec/term_pairs.h"
-#include "codec/toon.h"
+#include "codec/term/term_pairs.h"
+#include "codec/json/toon.h"
 
 bool client_extra_make(struct phoenix_socket *s)
 {

@@ -23,7 +23,7 @@
 #include "base/blob.h"
 #include "base/slots.h"
 #include "base/text.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "edge/upgrade.h"
 
 enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000, PART_BYTES = 256 * 1024 };

@@ -1,7 +1,7 @@
 /* probes.c: answers /health and /ready. */
 #include "edge/probes.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { REASON_MAX = 160, EXPLAINED_MAX = 512 };
 

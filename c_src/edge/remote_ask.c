@@ -2,8 +2,8 @@
 #include "edge/remote_ask.h"
 
 #include "cluster/discovery/node_set.h"
-#include "codec/exit_reason.h"
-#include "codec/term.h"
+#include "codec/term/exit_reason.h"
+#include "codec/term/term.h"
 
 /* A join may bring megabytes; one that is refused in its node's first minute can be made again. */
 enum { KEEP_MAX = 64 * 1024 };

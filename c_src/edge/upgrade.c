@@ -3,7 +3,7 @@
 
 #include "base/development.h"
 #include "base/log.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "edge/guest.h"
 #include "functions/rules/version.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/map.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 /* The head of a change on the wire. Its first byte is its length, so that a later release can add to it. */
 enum { AT_ROLE = 1, AT_DEPTH, AT_ID, AT_SUBJECT = AT_ID + CHANGE_ID_BYTES, AT_DETAIL = AT_SUBJECT + 8 };

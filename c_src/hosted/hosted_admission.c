@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/recent_failures.h"
-#include "codec/origin.h"
+#include "codec/text/origin.h"
 
 enum { TIMEOUT_MS = 60000, FRAME_BYTES_MAX = 1 << 30, TIMEOUT_MAX_MS = (1 << 28) - 1, UPGRADE_HEADERS_MAX = 16 * 1024 };
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/conditions.h"
-#include "codec/base64.h"
+#include "codec/text/base64.h"
 
 enum {
     UNSENT_MAX = 1024 * 1024, /* unsent bytes for the client at which polling pauses */

@@ -4,8 +4,8 @@
 #include <ctype.h>
 
 #include "base/text.h"
-#include "codec/base64.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
+#include "codec/text/base64.h"
 
 enum { POLL_TOKEN_MAX = 2048 };
 

@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_HOSTED_ITEM_H
 #define BEAMGATE_HOSTED_ITEM_H
 
-#include "codec/poll_numbers.h"
-#include "codec/term.h"
+#include "codec/channel/poll_numbers.h"
+#include "codec/term/term.h"
 #include "net/client_buf.h"
 
 enum item_kind {

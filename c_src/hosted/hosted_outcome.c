@@ -11,7 +11,7 @@
 #include "base/recent_failures.h"
 #include "base/text.h"
 #include "cluster/discovery/unlisted_nodes.h"
-#include "codec/json_skim.h"
+#include "codec/json/json_skim.h"
 
 enum { JOINS_WATCHED_MAX = 65536 };
 enum { PIPELINED_US = 1000000 }; /* wait after which a further event may be a user who presses again */

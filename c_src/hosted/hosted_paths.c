@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "codec/host_name.h"
+#include "codec/text/host_name.h"
 #include "edge/connect_info.h"
 #include "edge/http_routes.h"
 

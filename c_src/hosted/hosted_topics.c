@@ -8,9 +8,9 @@
 
 #include <stdlib.h>
 
-#include "codec/json.h"
-#include "codec/json_skim.h"
-#include "codec/topic.h"
+#include "codec/channel/topic.h"
+#include "codec/json/json.h"
+#include "codec/json/json_skim.h"
 #include "hosted/join_ref.h"
 
 enum {

@@ -5,7 +5,7 @@
  */
 #include "topics.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "hosted/hosted_work.h"
 
 enum { VIEWS_MAX = 1024, VIEW_NAME_BYTES = 96 };

@@ -14,7 +14,7 @@
 
 #include "base/file.h"
 #include "base/text.h"
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 
 enum { CA_FILE_MAX = 16 * 1024 * 1024, HEAD_KEPT_MAX = 64 * 1024 };
 

@@ -15,8 +15,8 @@
 #include <time.h>
 
 #include "base/blob.h"
-#include "codec/gzip.h"
-#include "codec/http_chunks.h"
+#include "codec/http/gzip.h"
+#include "codec/http/http_chunks.h"
 #include "net/http_server.h"
 #include "net/unsent_budget.h"
 

@@ -5,7 +5,7 @@
 #include "net/preamble.h"
 
 #include "base/log.h"
-#include "codec/proxy_header.h"
+#include "codec/http/proxy_header.h"
 
 static void begin(struct preamble_step *step, struct conn *c, conn_fn *changed, void *ctx)
 {

@@ -9,7 +9,7 @@
 
 #include <libwebsockets.h>
 
-#include "codec/deflate.h"
+#include "codec/http/deflate.h"
 
 struct ws_context {
     struct lws_context *lws;

@@ -7,7 +7,7 @@
  */
 #include "ws_internal.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { MESSAGE_CEILING = 1 << 30 }; /* the largest max_frame_bytes that can be configured */
 

@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { KEY_MAX = 4096, OVERHEAD_BYTES = 512, IN_USE_S = 3600, SECOND_US = 1000000 };
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "codec/gzip.h"
+#include "codec/http/gzip.h"
 
 enum { RESUMED_MAX = 32 }; /* pages that go on in one turn */
 

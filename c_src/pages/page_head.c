@@ -4,8 +4,8 @@
 #include <openssl/evp.h>
 
 #include "base/text.h"
-#include "codec/http_reply.h"
-#include "codec/json.h"
+#include "codec/http/http_reply.h"
+#include "codec/json/json.h"
 #include "net/forwarding.h"
 
 #define CLIENT_HEADER "beamgate-client"

@@ -10,7 +10,7 @@
 #include "base/map.h"
 #include "cluster/otp/node_loader.h"
 #include "cluster/otp/process_state.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 extern const struct node_module beamgate_pages;
 

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "codec/text_file.h"
+#include "codec/text/text_file.h"
 
 struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port)
 {

@@ -19,7 +19,7 @@
 #define BEAMGATE_PAGES_INTERNAL_H
 
 #include "asset_cache.h"
-#include "codec/http_reply.h"
+#include "codec/http/http_reply.h"
 #include "edge/page_ops.h"
 #include "hosted/hosted_nodes.h"
 #include "page_head.h"

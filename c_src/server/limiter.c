@@ -7,8 +7,8 @@
 
 #include <stdlib.h>
 
-#include "codec/term.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term.h"
+#include "codec/term/term_pairs.h"
 #include "workers/worker_changes.h"
 
 enum { CLEANUP_STEP = 1000, CLEANUP_AGAIN_US = 10000 };

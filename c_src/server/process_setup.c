@@ -9,7 +9,7 @@
 #include <uv.h>
 
 #include "base/text.h"
-#include "codec/tls_memory.h"
+#include "codec/tls/tls_memory.h"
 
 enum { POOL_THREADS = 4, POOL_THREADS_MAX = 1024, POOL_STACK_BYTES = 8 << 20, FIXED_STACKS_SINCE = 0x012d00 };
 

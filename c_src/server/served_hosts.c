@@ -2,7 +2,7 @@
 #include "served_hosts.h"
 
 #include "certificates.h"
-#include "codec/host_name.h"
+#include "codec/text/host_name.h"
 
 /* Phoenix says localhost where nobody has named a host. */
 static const char *endpoint_host(const struct server *s, uint32_t application)

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_SESSION_TOKEN_H
 #define BEAMGATE_SESSION_TOKEN_H
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 /* Returns the binary under the atom `session` of a checked map, or an empty slice. assigns may be empty. */
 struct slice session_token_of(struct slice assigns);

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_TOKEN_H
 #define BEAMGATE_TOKEN_H
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum { TOKEN_MAX = 16384, TOKEN_DEPTH_MAX = 16, TOKEN_PATH_PARTS_MAX = 8 };
 

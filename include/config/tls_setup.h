@@ -4,7 +4,7 @@
 #ifndef BEAMGATE_TLS_SETUP_H
 #define BEAMGATE_TLS_SETUP_H
 
-#include "codec/tls.h"
+#include "codec/tls/tls.h"
 #include "config/config.h"
 
 /* Point into the settings. certificate is tls_certificate, and may be NULL. http2 also holds for a plain listener. */

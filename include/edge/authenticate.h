@@ -8,8 +8,8 @@
 
 #include "auth/session_token.h"
 #include "base/outcomes.h"
-#include "codec/http_head.h"
-#include "codec/traceparent.h"
+#include "codec/http/http_head.h"
+#include "codec/http/traceparent.h"
 #include "edge/edge.h"
 
 enum { ASSIGNS_MAX = 16384, USER_ID_MAX = 1024, DEVICE_ID_MAX = 255, ROLES_MAX = 256, ROLES_BYTES_MAX = 16384 };

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_CONNECT_INFO_H
 #define BEAMGATE_CONNECT_INFO_H
 
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 #include "net/client_source.h"
 
 /* Appends the map connect_info as Phoenix gives it (P-011). An empty token becomes nil. */

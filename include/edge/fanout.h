@@ -10,8 +10,8 @@
 
 #include "base/list.h"
 #include "base/timers.h"
-#include "codec/channel_frame.h"
-#include "codec/position.h"
+#include "codec/channel/channel_frame.h"
+#include "codec/channel/position.h"
 #include "net/client_buf.h"
 
 struct fanout;

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_JOIN_H
 #define BEAMGATE_JOIN_H
 
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 #include "edge/edge.h"
 
 struct joins;

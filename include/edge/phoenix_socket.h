@@ -7,7 +7,7 @@
 
 #include "base/outcomes.h"
 #include "base/map.h"
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 #include "edge/authenticate.h"
 #include "edge/edge.h"
 #include "edge/expiry.h"

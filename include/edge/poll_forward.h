@@ -8,8 +8,8 @@
 #ifndef BEAMGATE_POLL_FORWARD_H
 #define BEAMGATE_POLL_FORWARD_H
 
-#include "codec/poll_numbers.h"
-#include "codec/poll_token.h"
+#include "codec/channel/poll_numbers.h"
+#include "codec/channel/poll_token.h"
 #include "net/http_server.h"
 
 struct poll_forwards;

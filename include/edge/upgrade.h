@@ -2,9 +2,9 @@
 #ifndef BEAMGATE_UPGRADE_H
 #define BEAMGATE_UPGRADE_H
 
-#include "codec/channel_frame.h"
-#include "codec/deflate.h"
-#include "codec/poll_token.h"
+#include "codec/channel/channel_frame.h"
+#include "codec/channel/poll_token.h"
+#include "codec/http/deflate.h"
 #include "edge/authenticate.h"
 #include "edge/http_routes.h"
 

@@ -3,7 +3,7 @@
 #define BEAMGATE_HOSTED_NODES_H
 
 #include "base/outcomes.h"
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 #include "hosted/hosted.h"
 
 /* A node of an application. The pointer is valid from HOSTED_NODE_READY until HOSTED_NODE_GONE has been handled. */

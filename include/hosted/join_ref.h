@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_JOIN_REF_H
 #define BEAMGATE_JOIN_REF_H
 
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 
 /* The first byte of a binary frame of V2 (P-030 to P-033). */
 enum { BINARY_KIND_PUSH, BINARY_KIND_REPLY, BINARY_KIND_BROADCAST };

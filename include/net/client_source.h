@@ -6,8 +6,8 @@
 
 #include "base/metrics.h"
 #include "base/outcomes.h"
-#include "codec/http_head.h"
-#include "codec/ip_address.h"
+#include "codec/http/http_head.h"
+#include "codec/text/ip_address.h"
 
 struct gate_address;
 

@@ -10,7 +10,7 @@
 
 #include "base/list.h"
 #include "base/timers.h"
-#include "codec/tls.h"
+#include "codec/tls/tls.h"
 #include "loop/poller.h"
 #include "net/cpu_share.h"
 #include "net/deferred.h"

@@ -12,7 +12,7 @@
 #include "base/asker.h"
 #include "base/metrics.h"
 #include "base/timers.h"
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 #include "net/conn.h"
 #include "net/http_exchange.h"
 #include "net/stop_work.h"

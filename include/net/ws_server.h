@@ -6,7 +6,7 @@
 #ifndef BEAMGATE_WS_SERVER_H
 #define BEAMGATE_WS_SERVER_H
 
-#include "codec/deflate.h"
+#include "codec/http/deflate.h"
 #include "net/conn.h"
 #include "net/transport.h"
 

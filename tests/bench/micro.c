@@ -7,9 +7,9 @@
  */
 #include <stdio.h>
 
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 #include "micro.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 enum { ROUNDS = 5, ROUND_US = 100000, USERS = 50 };
 

@@ -23,7 +23,8 @@ const [PUSH, RECEIVER] = ["c_src/functions/services/config_push.c", "include/fun
 // The numbers of each row, in their order.
 const ROWS = {
   "URL":
-    [count("include/codec/http_head.h", "HTTP_TARGET_MAX"), count("include/codec/query_term.h", "QUERY_PAIRS_MAX")],
+    [count("include/codec/http/http_head.h", "HTTP_TARGET_MAX"),
+      count("include/codec/term/query_term.h", "QUERY_PAIRS_MAX")],
   "a client's token":
     [KiB("include/auth/token.h", "TOKEN_MAX"), KiB("include/auth/phoenix_token.h", "PHOENIX_TOKEN_INFLATED_MAX"),
       count("include/auth/token.h", "TOKEN_DEPTH_MAX"), count(IDENTITY, "ROLES_MAX"), count(IDENTITY, "USER_ID_MAX")],
@@ -43,7 +44,7 @@ const ROWS = {
     [KiB("c_src/hosted/hosted_client.c", "KEPT_REQUEST_MAX")],
   "`socket` declarations in an application's endpoint": [count("c_src/hosted/hosted_learn.c", "SOCKETS_MAX")],
   // The answer of the node and {:ok, result} take a level each.
-  "nesting of a function's result": [`${constant("include/codec/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
+  "nesting of a function's result": [`${constant("include/codec/term/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
 };
 
 const FIXED = "docs/internals/spec/operating.md";
@@ -58,7 +59,7 @@ for (const what of new Set([...Object.keys(table), ...Object.keys(ROWS)])) {
 }
 
 const [EXCHANGE, FORWARD] = ["c_src/hosted/hosted_exchange.c", "c_src/hosted/hosted_forward.c"];
-const HEAD = "include/codec/http_head.h";
+const HEAD = "include/codec/http/http_head.h";
 
 // The names that the log and the manual give to the further limits.
 const NAMES = [
@@ -74,7 +75,7 @@ const NAMES = [
   `${KiB(HEAD, "HTTP_LINE_MAX")} for a header`,
   `${KiB("c_src/hosted/hosted_admission.c", "UPGRADE_HEADERS_MAX")} for the headers of a 101`,
   `${KiB(FORWARD, "RESPONSE_HEADERS_MAX")} for the headers of a socket's response`,
-  `${KiB("include/codec/http_reply.h", "HTTP_REPLY_HEAD_MAX")} for the headers of a page`,
+  `${KiB("include/codec/http/http_reply.h", "HTTP_REPLY_HEAD_MAX")} for the headers of a page`,
 ];
 
 const further = read("docs/limits-reference.md").split("\n## Further limits")[1].split("\n## ")[0];

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "c_src/pages/asset_cache.h"
-#include "codec/http_reply.h"
+#include "codec/http/http_reply.h"
 
 static void check_lines(struct slice lines)
 {

@@ -7,7 +7,7 @@
 #include <regex.h>
 
 #include "base/buf.h"
-#include "codec/http_chunks.h"
+#include "codec/http/http_chunks.h"
 
 struct outcome {
     int rc;

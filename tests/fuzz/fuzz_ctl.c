@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "c_src/ops/ctl/ctl_job.h"
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 static void check_slice(const struct ctl_request *r, struct slice s)
 {

@@ -2,8 +2,8 @@
  * back. */
 #include "fuzz.h"
 
-#include "codec/gzip.h"
-#include "codec/http_head.h"
+#include "codec/http/gzip.h"
+#include "codec/http/http_head.h"
 
 enum { MAX_LEN = 20000 };
 

@@ -3,9 +3,9 @@
  * inside the message, is made of whole JSON values, and reads the same again after being written by the other side's
  * rules.
  */
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 #include "fuzz.h"
-#include "codec/json_skim.h"
+#include "codec/json/json_skim.h"
 
 static void check_inside(struct slice m, struct slice s)
 {

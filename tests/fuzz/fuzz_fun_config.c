@@ -6,7 +6,7 @@
 
 #include "functions/rules/config_db.h"
 #include "fuzz.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/routes/node_selector.h"
 #include "functions/rules/permission.h"
 

@@ -2,7 +2,7 @@
  * fuzz_history.c: questions and pages that other gateways send about histories (B-211). The input is a term. Whatever
  * was taken is in order, within its bounds, and can be given to the next gateway.
  */
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "edge/history_copy.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

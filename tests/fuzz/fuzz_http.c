@@ -3,9 +3,9 @@
  * has no control characters, and is accepted the same when more bytes follow; a refusal stands whatever follows.
  */
 #include "fuzz.h"
-#include "codec/http_head.h"
-#include "codec/query_term.h"
-#include "codec/term.h"
+#include "codec/http/http_head.h"
+#include "codec/term/query_term.h"
+#include "codec/term/term.h"
 
 static void check_text(struct slice bytes, struct slice s)
 {

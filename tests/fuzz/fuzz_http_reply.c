@@ -5,8 +5,8 @@
 #include "fuzz.h"
 
 #include "base/text.h"
-#include "codec/http_head.h"
-#include "codec/http_reply.h"
+#include "codec/http/http_head.h"
+#include "codec/http/http_reply.h"
 
 struct outcome {
     int rc;

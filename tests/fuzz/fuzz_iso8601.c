@@ -4,7 +4,7 @@
 
 #include <time.h>
 
-#include "codec/iso8601.h"
+#include "codec/term/iso8601.h"
 
 /* timegm() carries a field that is out of its range over to the next one. */
 static int64_t unix_seconds(const struct date_time *dt)

@@ -6,7 +6,7 @@
  */
 #define _GNU_SOURCE /* memmem */
 #include "fuzz.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 struct json_t;
 struct json_t *json_loadb(const char *text, size_t len, size_t flags, void *error);

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "codec/http_chunks.h"
+#include "codec/http/http_chunks.h"
 #include "fuzz.h"
 #include "net/http_server.h"
 

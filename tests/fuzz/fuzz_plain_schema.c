@@ -1,5 +1,5 @@
 /* fuzz_plain_schema.c: the input is a schema, whose members are also the named schemas. Its plain form is JSON. */
-#include "codec/plain_schema.h"
+#include "codec/json/plain_schema.h"
 #include "fuzz.h"
 
 enum { OUTPUT_MAX = 1 << 22 };

@@ -4,8 +4,8 @@
  */
 #include "fuzz.h"
 
-#include "codec/http_head.h"
-#include "codec/poll_numbers.h"
+#include "codec/channel/poll_numbers.h"
+#include "codec/http/http_head.h"
 
 static bool is_same(struct poll_number a, struct poll_number b)
 {

@@ -5,7 +5,7 @@
 #include "fuzz.h"
 #include "c_src/messaging/presence/presence_periods.h"
 #include "messaging/presence/presence_replica.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 static void check_whole(struct slice msg)
 {

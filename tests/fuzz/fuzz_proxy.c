@@ -2,7 +2,7 @@
 #include "fuzz.h"
 
 #include "net/client_source.h"
-#include "codec/proxy_header.h"
+#include "codec/http/proxy_header.h"
 
 static void check_header(struct slice in)
 {

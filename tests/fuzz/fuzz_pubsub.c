@@ -13,7 +13,7 @@
 #include "fuzz_link.h"
 #include "cluster/otp/gen_call.h"
 #include "base/log.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 enum { MAX_DEEDS = 100 };
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "functions/services/push_snapshot.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 static void on_record(void *ctx, struct slice node, struct slice term)
 {

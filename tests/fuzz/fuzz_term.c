@@ -3,9 +3,9 @@
  * to stay inside their slice even then.
  */
 #include "fuzz.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/node_json.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 static void read_all(const struct term_reader *at)
 {

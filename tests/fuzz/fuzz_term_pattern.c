@@ -2,7 +2,7 @@
  * fuzz_term_pattern.c: the input is a JSON array of patterns, and right behind it a term. The term matches the array
  * exactly if it matches one of the patterns alone.
  */
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/term_pattern.h"
 #include "fuzz.h"
 

@@ -7,12 +7,12 @@
 #include <openssl/hmac.h>
 #include <zlib.h>
 
-#include "codec/base64.h"
+#include "codec/text/base64.h"
 #include "fuzz.h"
 #include "auth/jwt.h"
-#include "codec/origin.h"
+#include "codec/text/origin.h"
 #include "auth/phoenix_token.h"
-#include "codec/position.h"
+#include "codec/channel/position.h"
 
 static const struct phoenix_key key = {.len = PHOENIX_TOKEN_KEY};
 static const struct jwt_rules rules = {.leeway_s = 1};

@@ -3,7 +3,7 @@
  * and the sizes must be what json_term_size() promises.
  */
 #include "fuzz.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 static void to_term(struct slice raw, struct buf *out)
 {

@@ -5,7 +5,7 @@
 #include "fuzz.h"
 
 #include "base/buf.h"
-#include "codec/ws_reader.h"
+#include "codec/http/ws_reader.h"
 
 struct account {
     struct buf text;

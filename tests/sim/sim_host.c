@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_message.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "sim_hosted.h"
 #include "term_text.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "c_src/edge/phoenix_internal.h"
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 #include "sim_hosted.h"
 
 const char *const topic_names[] = {"room:plain", "room:kept", "lv:view", "api:lobby", "phoenix"};

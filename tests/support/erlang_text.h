@@ -12,7 +12,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "unit.h"
 
 #define GW "gw@127.0.0.1"

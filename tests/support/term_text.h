@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "unit.h"
 
 static inline void text_blank(const char **p)

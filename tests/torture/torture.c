@@ -13,7 +13,7 @@
 
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/breaker.h"
-#include "codec/channel_frame.h"
+#include "codec/channel/channel_frame.h"
 #include "functions/rules/config_failed.h"
 #include "functions/offers/offer_events.h"
 #include "base/log.h"
@@ -23,7 +23,7 @@
 #include "functions/request/request.h"
 #include "base/slots.h"
 #include "term_text.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 enum { ALLOCATIONS_MAX = 20000, CALLS = 64 };
 

@@ -9,7 +9,7 @@
 
 #include "base/log.h"
 #include "base/map.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum { ROUND_US = 5 * 1000 * 1000, WAKE_US = 20 * 1000, TIMEOUT_US = 30 * 1000 * 1000 };
 

@@ -10,7 +10,7 @@
 
 #include "base/map.h"
 #include "cluster/discovery/node_set.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum {
     SECOND_US = 1000 * 1000,

@@ -9,7 +9,7 @@
 
 #include "base/log.h"
 #include "base/log_hint.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 #define PART "siblings"
 

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_DIST_TLS_H
 #define BEAMGATE_DIST_TLS_H
 
-#include "codec/tls.h"
+#include "codec/tls/tls.h"
 
 struct dist_tls;
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_send.h"
-#include "codec/exit_reason.h"
+#include "codec/term/exit_reason.h"
 
 /* ---- the node ---- */
 

@@ -20,7 +20,7 @@
 #include "cluster/dist/dist_handshake.h"
 #include "cluster/dist/dist_send.h"
 #include "cluster/otp/gen_call.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 enum { PEERS_MAX = 1000, MEMBERS_MAX = 256 /* on one node */ };
 #define GREETING_US UINT64_C(2000000) /* a scope that crashes so soon after our greeting has probably died of it */

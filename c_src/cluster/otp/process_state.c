@@ -6,8 +6,8 @@
  */
 #include "cluster/otp/process_state.h"
 
-#include "codec/json.h"
-#include "codec/term_pairs.h"
+#include "codec/json/json.h"
+#include "codec/term/term_pairs.h"
 
 void process_row_about(struct process_row *row, struct slice text)
 {

@@ -6,7 +6,7 @@
  */
 #include "cluster/otp/gen_call.h"
 #include "cluster/otp/process_state.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "state_reply.h"
 
 static void put_pid(const struct process_table *pt, handle_t p, struct buf *out)

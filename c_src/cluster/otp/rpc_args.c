@@ -3,7 +3,7 @@
  */
 #include "cluster/otp/rpc_args.h"
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 enum rpc_outcome rpc_put_atom(struct buf *out, const char *name)
 {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "cluster/dist/cluster.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "process_internal.h"
 
 enum { WAITING_MAX_BYTES = 1024 * 1024 };

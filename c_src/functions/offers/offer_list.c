@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 #include "offer_conflicts.h"
 

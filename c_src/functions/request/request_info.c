@@ -4,7 +4,7 @@
 #include "answer/request_backlog.h"
 #include "answer/request_structs.h"
 #include "auth/token.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "record/request_terms.h"
 
 /* ---- the caller ---- */

@@ -11,9 +11,9 @@
 
 #include <stdlib.h>
 
-#include "codec/json.h"
-#include "codec/phash2.h"
-#include "codec/transcode.h"
+#include "codec/json/json.h"
+#include "codec/term/phash2.h"
+#include "codec/term/transcode.h"
 
 /* E-1631: calls of quick functions share a random draw. A call's time includes the network and its waits in a busy
  * gateway. */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { SHAPES_MAX = 2000, SCALAR = SHAPE_STRING | SHAPE_NUMBER | SHAPE_BOOLEAN };
 

@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum {
     TAKES_BYTES = 1,      /* max_bytes, and N of {type, N} */

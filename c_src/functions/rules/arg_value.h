@@ -5,8 +5,8 @@
 #ifndef BEAMGATE_ARG_VALUE_H
 #define BEAMGATE_ARG_VALUE_H
 
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 /* Returns the kind of JSON that would become such a term, or JSON_BAD if none would. */
 enum json_kind arg_term_kind(struct slice term);

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "codec/json.h"
-#include "codec/term_pairs.h"
+#include "codec/json/json.h"
+#include "codec/term/term_pairs.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/arg_spec.h"
 #include "functions/rules/scope_check.h"

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "base/map.h"
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/tool_arg.h"

@@ -4,8 +4,8 @@
 #include "functions/rules/node_json.h"
 
 #include "base/node_code.h"
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 extern const struct node_module beamgate_json, beamgate_docs;
 

@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/function_name.h"
 
 /* The first value under key, as the JSON decoders of the library choose. */

@@ -2,8 +2,8 @@
  * rate_terms.c: what the rate limiter says, as the library's terms: to those who ask by rpc, and to handlers of
  * telemetry events.
  */
-#include "codec/term.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term.h"
+#include "codec/term/term_pairs.h"
 #include "functions/rules/rate_limiter.h"
 
 static bool is_global(const struct rate_limit *l)

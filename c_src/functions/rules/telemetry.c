@@ -7,8 +7,8 @@
 
 #include <time.h>
 
-#include "codec/term.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term.h"
+#include "codec/term/term_pairs.h"
 
 /* Each behind phoenix_gen_api. */
 static const char *const names[TELEMETRY_EVENTS] = {

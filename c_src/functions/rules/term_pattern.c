@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { PATTERN_DEPTH_MAX = 8, SMALL_INTEGER_TAG = 97 };
 

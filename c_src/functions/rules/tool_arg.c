@@ -1,7 +1,7 @@
 /* tool_arg.c: see tool_arg.h. Assistants keep these names, so the rule must not change. */
 #include "functions/rules/tool_arg.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 static bool is_allowed(char c)
 {

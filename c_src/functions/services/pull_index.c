@@ -8,7 +8,7 @@
 #include "config_pull.h"
 
 #include "base/log.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 /* ---- what the nodes have named ---- */
 

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/log_hint.h"
 #include "cluster/discovery/node_pattern.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum { NAME_BYTES = 256, RETRY_MS = 1000 };
 

@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "functions/services/config_receiver.h"
 
 static const char not_fun_configs[] = "fun_configs must be a non-empty list of FunConfig structs";

@@ -9,7 +9,7 @@
 
 #include <openssl/sha.h>
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 static const char magic[8] = "BGSNAP\0\1"; /* the last byte is the version */
 

@@ -6,7 +6,7 @@
 #define BEAMGATE_PRESENCE_INTERNAL_H
 
 #include "base/asker.h"
-#include "codec/phash2.h"
+#include "codec/term/phash2.h"
 #include "edge/fanout.h"
 #include "messaging/presence/presence.h"
 #include "messaging/presence/presence_replica.h"

@@ -4,7 +4,7 @@
  */
 #include "presence_periods.h"
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 static bool read_options(struct slice childspec, struct slice *options)
 {

@@ -10,7 +10,7 @@
 #define BEAMGATE_PRESENCE_REPLICA_INTERNAL_H
 
 #include "base/map.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "messaging/presence/presence_replica.h"
 
 #define TRACKER_STATE "Elixir.Phoenix.Tracker.State"

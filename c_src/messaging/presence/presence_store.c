@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "codec/json.h"
-#include "codec/transcode.h"
+#include "codec/json/json.h"
+#include "codec/term/transcode.h"
 #include "presence_replica_internal.h"
 
 enum { TOPIC_BYTES = 768 /* with a small map */ };

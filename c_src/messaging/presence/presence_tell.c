@@ -4,7 +4,7 @@
  * Invariant: a term that Phoenix.Tracker does not know ends it, and the channels of all who are tracked there (T-060). What
  * goes out is built here and nowhere else.
  */
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "presence_replica_internal.h"
 
 /* A leave that others have not heard of: theirs is the tag, ours the clock. */

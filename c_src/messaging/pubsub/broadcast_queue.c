@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/node_json.h"
 
 #define ANSWER_US UINT64_C(5000000)

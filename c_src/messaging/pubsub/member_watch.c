@@ -3,7 +3,7 @@
  */
 #include "member_watch.h"
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 extern const struct node_script beamgate_members_watch;
 

@@ -13,7 +13,7 @@
  */
 #include "relay_internal.h"
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 static const int64_t counter_max = INT64_C(1) << 47; /* above it nobody could count any further */
 

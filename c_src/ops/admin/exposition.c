@@ -4,7 +4,7 @@
 #include "ops/admin/exposition.h"
 
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 /* The bounds of histogram.c in seconds (test_exposition). Written as OpenMetrics wants it in both formats, so that a bound
  * has the same name whichever is asked for. */

@@ -13,7 +13,7 @@
 #include "base/backoff.h"
 #include "base/conditions.h"
 #include "base/log.h"
-#include "codec/baggage.h"
+#include "codec/http/baggage.h"
 #include "net/http_client.h"
 #include "otlp_json.h"
 

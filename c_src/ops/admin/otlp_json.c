@@ -3,8 +3,8 @@
 
 #include "base/hex.h"
 #include "base/text.h"
-#include "codec/baggage.h"
-#include "codec/json.h"
+#include "codec/http/baggage.h"
+#include "codec/json/json.h"
 
 enum { KIND_SERVER = 2, KIND_CLIENT = 3, STATUS_ERROR = 2 };
 

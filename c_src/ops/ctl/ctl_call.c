@@ -7,7 +7,7 @@
 #include "ctl_job.h"
 
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/offers/offer_query.h"
 #include "functions/offers/offer_report.h"
 #include "functions/request/response.h"

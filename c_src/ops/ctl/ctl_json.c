@@ -6,8 +6,8 @@
  */
 #include "ctl_job.h"
 
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 struct open_container {
     uint32_t left; /* values that still come */

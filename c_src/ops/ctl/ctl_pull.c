@@ -1,7 +1,7 @@
 /* ctl_pull.c: `beamgate ctl pull` waits for the pulls that it has begun, and tells what each service has given. */
 #include "ctl_job.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "ops/facts/facts.h"
 
 enum { LOOK_US = 20000, REFUSALS_SHOWN = 10 };

@@ -1,7 +1,7 @@
-/* ctl_raw.c: see ctl_raw.h. It is a file of its own, because jansson and codec/json.h use the same names. */
+/* ctl_raw.c: see ctl_raw.h. It is a file of its own, because jansson and codec/json/json.h use the same names. */
 #include "ctl_raw.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 bool ctl_raw_read_row(struct slice line, struct ctl_raw_row *row)
 {

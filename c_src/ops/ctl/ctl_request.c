@@ -6,7 +6,7 @@
  */
 #include "ctl_job.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 /* Decoded text is never longer than its JSON, so the buffer never moves under the slices. */
 static bool take_text(struct ctl_request *r, struct slice raw, struct slice *text)

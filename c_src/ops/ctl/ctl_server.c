@@ -19,7 +19,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "config/config.h"
 #include "system/system.h"
 

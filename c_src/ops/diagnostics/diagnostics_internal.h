@@ -10,7 +10,7 @@
 
 #include "base/list.h"
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/facts/usage.h"
 

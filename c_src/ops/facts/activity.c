@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "base/outcomes.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/function_times.h"
 #include "ops/facts/facts.h"
 

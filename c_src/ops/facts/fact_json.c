@@ -1,7 +1,7 @@
 /* fact_json.c: see fact_json.h. */
 #include "ops/facts/fact_json.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 static void put_texts(const struct fact_cell *c, struct buf *out)
 {

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/outcomes.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 #define SECOND_US UINT64_C(1000000)
 #define PAGE_VALID_US (5 * SECOND_US)

@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { BY_MEMORY, BY_REDUCTIONS, BY_QUEUE };
 static const char *const columns[] = {

@@ -6,7 +6,7 @@
 #include <wctype.h>
 
 #include "base/text.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 /* Reads the character that the text begins with, if it has several bytes. Returns their number, or else 0. */
 static size_t read_wide_character(struct slice text, wint_t *character)

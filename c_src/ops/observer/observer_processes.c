@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 
 enum { RELATIONS_SHOWN = 1000, PROCESSES_LISTED = 100000 };
 

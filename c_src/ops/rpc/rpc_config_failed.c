@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "ops/rpc/rpc_api.h"
 
 #define LIBRARY "Elixir.PhoenixGenApi"

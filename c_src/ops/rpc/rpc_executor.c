@@ -15,8 +15,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 
 /* A request handed over by another node. */
 struct handed_over {

@@ -8,8 +8,8 @@
 
 #include <stdlib.h>
 
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 #include "rpc_request.h"
 
 /* More examples than these would hold the loop too long. */

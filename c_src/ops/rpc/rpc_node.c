@@ -6,7 +6,7 @@
  * A module that is here has no file and no byte code: it is `preloaded`, which is what a BEAM says of such.
  */
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "ops/rpc/rpc_api.h"
 
 /* ---- the node ------------------------------------------------------------------------------------------ */

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "cluster/otp/remote_call.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/rpc/rpc_api.h"
 #include "page_text.h"

@@ -9,8 +9,8 @@
 
 #include <stdlib.h>
 
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 #include "functions/request/response.h"
 #include "messaging/relay/relay_calls.h"
 

@@ -6,8 +6,8 @@
 
 #include <stdlib.h>
 
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 
 enum { ROLES_MAX = FUN_CONFIG_LIST_MAX };
 

@@ -7,7 +7,7 @@
  */
 #include "ops/rpc/rpc_api.h"
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "functions/routes/node_selector.h"
 #include "functions/rules/args.h"
 #include "functions/rules/permission.h"

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 #include "ops/facts/facts.h"
 
 static void put_triple(struct buf *out, int64_t a, int64_t b, int64_t c)

@@ -10,7 +10,7 @@
 #include <stddef.h>
 
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 enum { FLAGS_MAX = 32, INSPECTED_MAX = 16384 };
 

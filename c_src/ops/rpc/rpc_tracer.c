@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 #include "cluster/otp/rpc_args.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 /* The text by which the trace was enabled; ptr NULL when it is another's. */
 static struct slice enabled_text(const struct trace_info *t, bool user)

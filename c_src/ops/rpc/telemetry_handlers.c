@@ -12,7 +12,7 @@
 
 #include "base/list.h"
 #include "base/log.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum {
     AGAIN_US = 100000, /* when the connection takes no more */

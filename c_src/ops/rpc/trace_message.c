@@ -7,8 +7,8 @@
 #include <time.h>
 
 #include "base/log.h"
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 static const char *const kind_texts[] = {
     [TRACE_RECEIVE] = "receive",          [TRACE_CALL] = "call", [TRACE_RETURN] = "return_from",

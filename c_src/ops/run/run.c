@@ -18,7 +18,7 @@
 #include "base/exit_code.h"
 #include "base/file.h"
 #include "base/timers.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "net/listener.h"
 #include "run_child.h"
 #include "system/children.h"

@@ -7,7 +7,7 @@
 #include "../served_hosts.h"
 #include "acme/acme_attempt.h"
 #include "acme_client.h"
-#include "codec/origin.h"
+#include "codec/text/origin.h"
 
 #define NEXT_ATTEMPT "Next attempt: %s, or sooner by `beamgate ctl certificates --retry`."
 #define LOCK_OVERLAP_US UINT64_C(60000000) /* the time for which a deploy may run two gateways without a finding */

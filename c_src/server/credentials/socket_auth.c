@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "../workers/worker.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "config/auth_setup.h"
 #include "config/key_fetch.h"
 

@@ -13,7 +13,7 @@
 #include "acme/acme_state.h"
 #include "base/log.h"
 #include "base/text.h"
-#include "codec/host_name.h"
+#include "codec/text/host_name.h"
 #include "system/system.h"
 
 enum { TIMEOUT_S = 10 };

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "base/outcomes.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "load_health.h"
 
 /* A row is called: what, its name, before_scope, its scope. */

@@ -12,7 +12,7 @@
 #include "base/conditions.h"
 #include "base/shared_table.h"
 #include "base/text.h"
-#include "codec/tls.h"
+#include "codec/tls/tls.h"
 #include "config/key_watch.h"
 #include "holdings.h"
 #include "net/transport.h"

@@ -12,7 +12,7 @@
 #include "base/timers.h"
 #include "cluster/dist/dist_link.h"
 #include "cluster/dist/node_identity.h"
-#include "codec/tls.h"
+#include "codec/tls/tls.h"
 
 struct cluster;
 

@@ -7,7 +7,7 @@
 #define BEAMGATE_GEN_CALL_H
 
 #include "cluster/dist/dist_link.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 struct gen_call {
     struct slice pid;     /* of the caller */

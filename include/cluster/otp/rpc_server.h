@@ -6,7 +6,7 @@
 #ifndef BEAMGATE_RPC_SERVER_H
 #define BEAMGATE_RPC_SERVER_H
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 struct dist_link;
 struct gather;

@@ -7,7 +7,7 @@
 #ifndef BEAMGATE_REQUEST_SPAN_H
 #define BEAMGATE_REQUEST_SPAN_H
 
-#include "codec/traceparent.h"
+#include "codec/http/traceparent.h"
 #include "functions/request/waited.h"
 #include "functions/rules/failure.h"
 

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_ARGS_H
 #define BEAMGATE_ARGS_H
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/fun_config.h"
 
 struct args_limits {

@@ -9,7 +9,7 @@
 #include "base/arena.h"
 #include "base/log.h"
 #include "base/option_members.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum response_type { RESPONSE_SYNC, RESPONSE_ASYNC, RESPONSE_STREAM, RESPONSE_NONE };
 enum nodes_kind { NODES_LIST, NODES_LOCAL, NODES_MFA };

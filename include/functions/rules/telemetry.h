@@ -9,7 +9,7 @@
 
 #include "base/buf.h"
 #include "base/metrics.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 /* In the library's order. */
 enum telemetry_event {

@@ -17,7 +17,7 @@
 #ifndef BEAMGATE_TERM_PATTERN_H
 #define BEAMGATE_TERM_PATTERN_H
 
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 /* Both are checked. Nothing matches empty patterns. Each part of the term meets each pattern at most once. */
 bool term_matches(struct slice term, struct slice patterns);

@@ -13,7 +13,7 @@
 #include "base/metrics.h"
 #include "base/slots.h"
 #include "base/timers.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 enum relay_type { RELAY_PUBLIC, RELAY_PRIVATE, RELAY_STRICT_PRIVATE, RELAY_TYPES };
 /* Who has created a group. The numbers are sent to other gateways. */

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "codec/base64.h"
+#include "codec/text/base64.h"
 #include "auth/phoenix_token.h"
 
 #define SECRET "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

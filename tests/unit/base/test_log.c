@@ -19,7 +19,7 @@
 #include <jansson.h>
 
 #include "base/text.h"
-#include "codec/log_json.h"
+#include "codec/json/log_json.h"
 
 enum { LINES = 3000, LINE = 400 }; /* more than pipes, sockets and terminals hold */
 

@@ -10,7 +10,7 @@
 
 #include "config/config.h"
 #include "functions/request/request.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 #include "term_text.h"
 
 #define DATA "tests/data/config/"

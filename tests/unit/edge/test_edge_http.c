@@ -2,7 +2,7 @@
 #define _GNU_SOURCE 1 /* strcasestr */
 #include "edge_harness.h"
 
-#include "codec/http_head.h"
+#include "codec/http/http_head.h"
 #include "edge/console.h"
 
 #define CLOSE "Host: x\r\nConnection: close\r\n"

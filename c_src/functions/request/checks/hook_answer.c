@@ -4,8 +4,8 @@
 #include "../quotas/request_share.h"
 #include "../record/request_state.h"
 #include "base/text.h"
-#include "codec/phash2.h"
-#include "codec/transcode.h"
+#include "codec/term/phash2.h"
+#include "codec/term/transcode.h"
 
 /* ---- the hook's Request as JSON, whatever terms it holds ---- */
 

@@ -4,7 +4,7 @@
  */
 #include "functions/request/request_decode.h"
 
-#include "codec/transcode.h"
+#include "codec/term/transcode.h"
 
 enum { FIELD_NAME_MAX = 12, ESCAPE_MAX = 6 /* characters that one of a name can take in JSON: \u0061 */ };
 

@@ -7,7 +7,7 @@
  */
 #include "request_terms.h"
 
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 /* Nothing may stand in for a value that cannot be converted: a callback would judge other arguments than the function
  * gets. So out fails, and nothing is sent. */

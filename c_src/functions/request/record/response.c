@@ -4,9 +4,9 @@
  */
 #include "functions/request/response.h"
 
-#include "codec/json.h"
-#include "codec/term_pairs.h"
-#include "codec/transcode.h"
+#include "codec/json/json.h"
+#include "codec/term/term_pairs.h"
+#include "codec/term/transcode.h"
 #include "functions/rules/api_code.h"
 
 static int put_result(struct buf *out, const struct response *resp, struct term_structs *structs, struct err *e)

@@ -2,7 +2,7 @@
 #include "dist_world.h"
 
 #include "cluster/otp/gen_call.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "cluster/otp/process_state.h"
 
 #define A "<svc@h:5.1>"

@@ -1,9 +1,9 @@
 /* test_node_selector.c: on which node to call (E-160..E-169). */
 #include "unit.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/routes/node_selector.h"
-#include "codec/phash2.h"
+#include "codec/term/phash2.h"
 #include "term_text.h"
 
 enum { MAX = 8 };

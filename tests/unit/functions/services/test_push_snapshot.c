@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "functions/services/push_snapshot.h"
-#include "codec/term.h"
+#include "codec/term/term.h"
 
 static struct buf seen;
 

@@ -4,7 +4,7 @@
 #include "unit.h"
 
 #include "c_src/messaging/presence/presence_periods.h"
-#include "codec/term_pairs.h"
+#include "codec/term/term_pairs.h"
 
 /* The child specification of a shard with one option. */
 static void put_spec(struct buf *b, const char *key, uint64_t value)

@@ -1,5 +1,5 @@
 /* test_presence_replica.c: the replica against what real trackers sent and took, and against itself (T-022 to T-060). */
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "messaging/presence/presence_replica.h"
 #include "term_text.h"
 #include "vectors.h"

@@ -3,7 +3,7 @@
  * is slow (T-001, T-002, T-006). Clients take each message as it comes, by the rules of phoenix.js.
  */
 #include "c_src/messaging/presence/presence_internal.h"
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "base/log.h"
 #include "term_text.h"
 

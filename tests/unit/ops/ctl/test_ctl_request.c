@@ -2,8 +2,8 @@
 #include "unit.h"
 
 #include "c_src/ops/ctl/ctl_job.h"
-#include "codec/json.h"
-#include "codec/term.h"
+#include "codec/json/json.h"
+#include "codec/term/term.h"
 
 /* ---- requests ------------------------------------------------------------------------------------------ */
 

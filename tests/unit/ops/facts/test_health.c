@@ -1,7 +1,7 @@
 /* Findings in time and among workers (O-160), and the activity that the console shows (O-161). */
 #include "unit.h"
 
-#include "codec/json.h"
+#include "codec/json/json.h"
 #include "functions/rules/args.h"
 #include "ops/facts/activity.h"
 #include "ops/facts/facts.h"
