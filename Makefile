@@ -78,7 +78,7 @@ REQUEST := $(addprefix functions/request/,record report quotas load nodes checks
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := system base $(CODEC) auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes $(REQUEST) functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
-          hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
+          hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/console ops/import ops/run \
           server server/workers server/fleet server/credentials server/health
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
@@ -132,7 +132,7 @@ $(GENERATED_OBJ): %.o: %.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
-$(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
+$(BUILD)/ops/console/console_assets.o: $(wildcard $(addprefix c_src/ops/console/console*.,html js css))
 
 # The last release, from the history of this clone, for the tests of upgrades.
 released: build/released/1acda5e2/beamgate

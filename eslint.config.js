@@ -19,7 +19,7 @@ module.exports = [
     },
   },
   {
-    files: ["c_src/edge/console_*.js"],
+    files: ["c_src/ops/console/console_*.js"],
     languageOptions: { sourceType: "module", globals: { ...globals.browser, make: "readonly" } },
   },
   ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.ts", "**/*.mts"] })),

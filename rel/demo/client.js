@@ -8,7 +8,7 @@ const { WebSocket } = require("ws");
 
 const ROOT = path.resolve(__dirname, "..", "..");
 const PHOENIX_JS = path.join(ROOT, "node_modules/phoenix/priv/static/phoenix.min.js");
-const CONSOLE_JS = path.join(ROOT, "c_src/edge/console_client.js");
+const CONSOLE_JS = path.join(ROOT, "c_src/ops/console/console_client.js");
 
 function decode(frame, callback) {
   const [join_ref, ref, topic, event, payload] = JSON.parse(frame);

@@ -120,8 +120,10 @@ async function runProbes(subject) {
 
 // The paths that the sources name, on each port that answers them.
 async function routeProbes(subject) {
-  const sources = ["c_src/edge", "c_src/ops/admin"].flatMap((folder) =>
-    fs.readdirSync(path.join(tree, folder)).filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
+  const sources = ["c_src/edge", "c_src/ops/admin", "c_src/ops/console"]
+    .filter((folder) => fs.existsSync(path.join(tree, folder)))
+    .flatMap((folder) => fs.readdirSync(path.join(tree, folder), { recursive: true })
+      .filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
   const paths = unique(sources.join().match(/(?<=")\/[a-z.]*(?=")/g));
   paths.push("/http/openapi.json");
   const sockets = ["/api/longpoll?user_id=a&vsn=2.0.0", "/api/websocket?user_id=a&vsn=2.0.0 upgrade"];

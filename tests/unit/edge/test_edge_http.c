@@ -3,7 +3,7 @@
 #include "edge_harness.h"
 
 #include "codec/http/http_head.h"
-#include "edge/console.h"
+#include "ops/console/console.h"
 
 #define CLOSE "Host: x\r\nConnection: close\r\n"
 #define POLL(method, headers) method " /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\n" CLOSE headers "\r\n"

@@ -1,5 +1,5 @@
 /* test_edge_limits.c: what the edge does at each limit, over real sockets, and that a dry run does nothing. */
-#include "edge/console.h"
+#include "ops/console/console.h"
 #include "edge_harness.h"
 
 #include "base/gather.h"

@@ -1,5 +1,5 @@
 /* console.c: serves the console. Its only file is read once, at the start, so no request can name a file. */
-#include "edge/console.h"
+#include "ops/console/console.h"
 
 #include "codec/json/json.h"
 #include "codec/term/transcode.h"
