@@ -74,12 +74,13 @@ LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = $(SYSTEM_LDFLAGS) $(SAN) $(LDFLAGS)
 
 CODEC := $(addprefix codec/,text json http term channel tls)
+EDGE := $(addprefix edge/,http auth topics channels polling) edge
 REQUEST := $(addprefix functions/request/,record report quotas load nodes checks answer) functions/request
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
-LAYERS := system base $(CODEC) auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
-          functions/routes $(REQUEST) functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
-          hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/console ops/import ops/run \
-          server server/workers server/fleet server/credentials server/health
+LAYERS := system base $(CODEC) auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules \
+          functions/offers functions/routes $(REQUEST) functions/services $(EDGE) api fleet messaging/pubsub \
+          messaging/presence messaging/relay hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl \
+          ops/admin ops/console ops/import ops/run server server/workers server/fleet server/credentials server/health
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC) c_src/system/%,$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))) \

@@ -2,7 +2,7 @@
 
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base $(CODEC) auth functions/rules functions/offers functions/routes $(REQUEST) fleet,c_src/$(l)/*.c)) \
-        c_src/cluster/discovery/node_exports.c c_src/cluster/discovery/node_pattern.c c_src/edge/handover_rule.c \
+        c_src/cluster/discovery/node_exports.c c_src/cluster/discovery/node_pattern.c c_src/edge/channels/handover_rule.c \
         c_src/hosted/join_ref.c c_src/hosted/move_pace.c c_src/hosted/move_rule.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_API_QUERY_H
 #define BEAMGATE_API_QUERY_H
 
-#include "edge/socket_config.h"
+#include "edge/auth/socket_config.h"
 #include "functions/rules/fun_config.h"
 
 /* An argument may always be written with this before its name, and must be if api_query_reserves() the name. */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "phoenix_internal.h"
+#include "channels/phoenix_internal.h"
 
 enum { WAITING_MAX = 1 << 20, RESUMED_AT_ONCE = 256 };
 

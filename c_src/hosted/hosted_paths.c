@@ -8,8 +8,8 @@
 #include <strings.h>
 
 #include "codec/text/host_name.h"
-#include "edge/connect_info.h"
-#include "edge/http_routes.h"
+#include "edge/auth/connect_info.h"
+#include "edge/http/http_routes.h"
 
 enum { HOSTS_MAX = 64 };
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "edge/connect_info.h"
+#include "edge/auth/connect_info.h"
 #include "net/forwarding.h"
 #include "net/gate.h"
 

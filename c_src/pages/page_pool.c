@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "edge/entrance.h"
+#include "edge/http/entrance.h"
 #include "system/system.h"
 #include "system/tcp_bytes.h"
 

@@ -7,7 +7,7 @@
 #define BEAMGATE_OPENAPI_H
 
 #include "config/config.h"
-#include "edge/http_routes.h"
+#include "edge/http/http_routes.h"
 #include "functions/rules/args.h"
 #include "functions/services/function_docs.h"
 

@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_CALLER_H
 #define BEAMGATE_CALLER_H
 
-#include "edge/authenticate.h"
-#include "edge/http_routes.h"
+#include "edge/auth/authenticate.h"
+#include "edge/http/http_routes.h"
 
 /* CALLER_WAITS: a function of the services is being asked. The request is held, and comes to its route again.
  * CALLER_UNDECIDED: that function gave no answer, or the keys for the token are not known. Refusals have been counted

@@ -8,7 +8,7 @@
 #ifndef BEAMGATE_GUEST_H
 #define BEAMGATE_GUEST_H
 
-#include "edge/upgrade.h"
+#include "edge/auth/upgrade.h"
 #include "net/ws_server.h"
 
 struct hosted_client; /* a client as that part sees it */

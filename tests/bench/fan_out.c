@@ -7,8 +7,8 @@
  * relay message the members share the payload.
  */
 #include "edge_harness.h"
-#include "edge/topics.h"
-#include "edge/fanout.h"
+#include "edge/topics/topics.h"
+#include "edge/topics/fanout.h"
 
 #include <signal.h>
 #include <sys/epoll.h>

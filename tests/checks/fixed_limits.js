@@ -17,7 +17,7 @@ const count = (file, name) => constant(file, name).toLocaleString("en");
 const KiB = (file, name) => `${constant(file, name) / 1024} KiB`;
 const MiB = (file, name) => `${constant(file, name) / 1024 / 1024} MiB`;
 
-const [IDENTITY, JOIN] = ["include/edge/authenticate.h", "c_src/edge/join.c"];
+const [IDENTITY, JOIN] = ["include/edge/auth/authenticate.h", "c_src/edge/auth/join.c"];
 const [PUSH, RECEIVER] = ["c_src/functions/services/config_push.c", "include/functions/services/config_receiver.h"];
 
 // The numbers of each row, in their order.
@@ -33,10 +33,10 @@ const ROWS = {
   "messages that a client sends to a topic before the join function has answered":
     [count(JOIN, "QUEUE_MESSAGES_MAX"), KiB(JOIN, "QUEUE_BYTES_MAX")],
   "clients that wait for a connect function, or for a function that checks their Origin":
-    [count("c_src/edge/client_question.c", "WAITING_MAX")],
+    [count("c_src/edge/auth/client_question.c", "WAITING_MAX")],
   "joins that wait for a join function": [count(JOIN, "PENDING_MAX")],
   "cached answers of connect functions, or of functions that check an Origin":
-    [count("include/edge/yes_cache.h", "YES_CACHE_MAX"), KiB("include/edge/yes_cache.h", "YES_ABOUT_MAX")],
+    [count("include/edge/auth/yes_cache.h", "YES_CACHE_MAX"), KiB("include/edge/auth/yes_cache.h", "YES_ABOUT_MAX")],
   "one FunConfig": [KiB("include/functions/rules/fun_config.h", "FUN_CONFIG_TERM_MAX")],
   "pushes": [count(RECEIVER, "PUSH_FUNCTIONS_MAX"), count(PUSH, "JOBS_MAX"), MiB(PUSH, "JOBS_BYTES_MAX"),
     MiB(RECEIVER, "PUSH_KEPT_BYTES_MAX")],

@@ -41,9 +41,16 @@ FNR == 1 {
         to[edges] = "include/" header
         next
     }
+    # The top of the edge lists the Phoenix sockets, and gives them to applications.
+    if (own == "edge" && header == "channels/phoenix_internal.h") {
+        to[edges] = "c_src/edge/" header
+        next
+    }
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next
+    # The sub-folders of the edge read its options and its table of functions for applications, but call nothing of it.
+    if (own ~ /^edge\// && (header == "edge/edge.h" || header == "edge/guest.h")) next
     if (!(folder(header) in rank)) bad(FILENAME " includes " header ", which is in no layer")
     else if (own in rank && rank[folder(header)] > rank[own]) bad(FILENAME " includes " header " of a higher layer")
 }
@@ -67,7 +74,7 @@ function rank_of(file) {
 BEGIN {
     count = split(layers, name, " ")
     for (i = 1; i <= count; i++) rank[name[i]] = i
-    count = split("net 9 edge 7 pages 10 config 8 ops/ctl 9 server 8", word, " ")
+    count = split("net 9 edge/channels 7 pages 10 config 8 ops/ctl 9 server 8", word, " ")
     for (i = 1; i < count; i += 2) most_of[rank[word[i]]] = word[i + 1]
     for (layer in rank) if (layer ~ /^functions\/request/) most_of[rank[layer]] = 2
 }

@@ -3,7 +3,7 @@
  * was taken is in order, within its bounds, and can be given to the next gateway.
  */
 #include "codec/term/term.h"
-#include "edge/history_copy.h"
+#include "edge/topics/history_copy.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

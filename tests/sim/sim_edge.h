@@ -4,7 +4,7 @@
 #ifndef BEAMGATE_SIM_EDGE_H
 #define BEAMGATE_SIM_EDGE_H
 
-#include "edge/phoenix_socket.h"
+#include "edge/channels/phoenix_socket.h"
 
 struct edge {
     struct phoenix phoenix;

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "c_src/edge/phoenix_internal.h"
+#include "c_src/edge/channels/phoenix_internal.h"
 #include "sim_hosted.h"
 
 enum { TRACED_BYTES = 160 };

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "c_src/edge/phoenix_internal.h"
+#include "c_src/edge/channels/phoenix_internal.h"
 #include "codec/http/http_head.h"
 #include "sim_hosted.h"
 

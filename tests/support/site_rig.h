@@ -7,8 +7,8 @@
 
 #include "unit.h"
 
+#include "c_src/edge/channels/phoenix_internal.h"
 #include "c_src/edge/edge_internal.h"
-#include "c_src/edge/phoenix_internal.h"
 #include "c_src/functions/request/report/request_report.h"
 #include "c_src/hosted/frames.h"
 #include "c_src/hosted/outcome.h"

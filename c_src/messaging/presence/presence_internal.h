@@ -7,7 +7,7 @@
 
 #include "base/asker.h"
 #include "codec/term/phash2.h"
-#include "edge/fanout.h"
+#include "edge/topics/fanout.h"
 #include "messaging/presence/presence.h"
 #include "messaging/presence/presence_replica.h"
 #include "presence_periods.h"

@@ -7,7 +7,7 @@
 #define BEAMGATE_BROADCAST_DELAY_H
 
 #include "cluster/discovery/gateways.h"
-#include "edge/history.h"
+#include "edge/topics/history.h"
 #include "messaging/pubsub/broadcast_queue.h"
 #include "messaging/pubsub/pubsub.h"
 

@@ -6,7 +6,7 @@
 #define BEAMGATE_BROADCAST_SOURCES_H
 
 #include "base/map.h"
-#include "edge/history.h"
+#include "edge/topics/history.h"
 #include "messaging/pubsub/pubsub.h"
 
 /* Embedded in its owner, which fills the first four and borrows what they point to. */

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "edge/history_copy.h"
+#include "edge/topics/history_copy.h"
 
 #define PART "history" /* among gateways; only those with histories have it */
 #define LOOK_US UINT64_C(100000)

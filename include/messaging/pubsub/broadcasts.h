@@ -7,7 +7,7 @@
 
 #include "cluster/discovery/gateways.h"
 #include "edge/edge.h"
-#include "edge/topics.h"
+#include "edge/topics/topics.h"
 #include "messaging/pubsub/pubsub.h"
 
 struct broadcasts;

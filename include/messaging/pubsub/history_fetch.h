@@ -6,7 +6,7 @@
 #define BEAMGATE_HISTORY_FETCH_H
 
 #include "cluster/discovery/gateways.h"
-#include "edge/topics.h"
+#include "edge/topics/topics.h"
 
 struct history_fetch;
 

@@ -5,7 +5,7 @@
 #ifndef BEAMGATE_ADMIN_H
 #define BEAMGATE_ADMIN_H
 
-#include "edge/http_routes.h"
+#include "edge/http/http_routes.h"
 
 struct admin;
 struct admin_settings;

@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_CONSOLE_H
 #define BEAMGATE_CONSOLE_H
 
-#include "edge/http_routes.h"
-#include "edge/socket_config.h"
+#include "edge/auth/socket_config.h"
+#include "edge/http/http_routes.h"
 
 struct function_docs;
 

@@ -1,7 +1,7 @@
 /* test_edge_broadcast.c: broadcasts to real WebSocket clients: frames, order, slow readers, what was missed. */
 #include "edge_harness.h"
-#include "edge/topics.h"
-#include "edge/fanout.h"
+#include "edge/topics/topics.h"
+#include "edge/topics/fanout.h"
 
 #define V1 "vsn=1.0.0&user_id=u1"
 

@@ -5,7 +5,7 @@
 #include "edge_harness.h"
 
 #include "codec/http/http_head.h"
-#include "edge/topics.h"
+#include "edge/topics/topics.h"
 #include "system/tcp_bytes.h"
 #include "test_certs.h"
 

@@ -6,9 +6,9 @@
 #include "edge_harness.h"
 #include "thresholds.h"
 
-#include "c_src/edge/phoenix_internal.h"
-#include "edge/fanout.h"
-#include "edge/topics.h"
+#include "c_src/edge/channels/phoenix_internal.h"
+#include "edge/topics/fanout.h"
+#include "edge/topics/topics.h"
 
 enum { CLIENTS_MAX = 64, TOPICS_MAX = 256, TEXT_MAX = 4 * 1024 * 1024, FRAME_HEAD = 80, BURST_MAX = 40 };
 enum { GROUP_TOPIC = 0 }; /* Its channels are also the members of a group. */
@@ -345,8 +345,8 @@ static void walk_to(struct client *c, size_t goal)
 static void a_socket_finds_its_channels_with_and_without_an_index(void **state)
 {
     (void)state; /* P-012, P-051 */
-    const size_t from = threshold("c_src/edge/channel_list.c", "INDEX_FROM");
-    const size_t until = threshold("c_src/edge/channel_list.c", "INDEX_UNTIL");
+    const size_t from = threshold("c_src/edge/channels/channel_list.c", "INDEX_FROM");
+    const size_t until = threshold("c_src/edge/channels/channel_list.c", "INDEX_UNTIL");
     world_start(2, from + 8);
     for (size_t round = 0; round < 12; round++) {
         struct client *c = &world.clients[round % 2];
@@ -364,11 +364,11 @@ static void a_socket_finds_its_channels_with_and_without_an_index(void **state)
 static void every_member_gets_every_message_whatever_their_numbers_and_sizes(void **state)
 {
     (void)state; /* B-008, R-051 */
-    const size_t at_once = threshold("c_src/edge/fanout.c", "MEMBERS_AT_ONCE");
+    const size_t at_once = threshold("c_src/edge/topics/fanout.c", "MEMBERS_AT_ONCE");
     const size_t crowd = threshold("c_src/net/transport.c", "CROWD_FROM");
     const size_t chunk = threshold("include/net/client_buf.h", "CLIENT_BUF_CHUNK");
     const size_t members[] = {2, at_once, 2 * at_once, crowd};
-    const size_t bytes[] = {126, threshold("c_src/edge/fanout.c", "PUSH_SHARED"),
+    const size_t bytes[] = {126, threshold("c_src/edge/topics/fanout.c", "PUSH_SHARED"),
                             threshold("c_src/net/client_buf.c", "GATHER_BYTES"), chunk / 2, chunk};
     world_start(2 * (at_once > crowd ? at_once : crowd) + 2, 1);
     for (size_t round = 0; round < 100; round++) {

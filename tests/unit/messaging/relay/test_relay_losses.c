@@ -2,7 +2,7 @@
 #include "unit.h"
 
 #include "cluster/otp/process_state.h"
-#include "edge/phoenix_socket.h"
+#include "edge/channels/phoenix_socket.h"
 #include "messaging/relay/relay_groups.h"
 
 #define GROUP SLICE_LIT("team")
