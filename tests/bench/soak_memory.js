@@ -4,11 +4,11 @@
 const assert = require("node:assert/strict");
 const { sleep } = require("../e2e/harness");
 const { random } = require("../e2e/support/attack");
-const { Client, live } = require("../e2e/support/soak");
-const { Events } = require("../e2e/support/soak_events");
-const { visitApplication } = require("../e2e/support/soak_hosted");
-const { callByHttp } = require("../e2e/support/soak_http");
-const { World } = require("../e2e/support/soak_world");
+const { Client, live } = require("../e2e/support/soak/soak");
+const { Events } = require("../e2e/support/soak/soak_events");
+const { visitApplication } = require("../e2e/support/soak/soak_hosted");
+const { callByHttp } = require("../e2e/support/soak/soak_http");
+const { World } = require("../e2e/support/soak/soak_world");
 const { visitAsStrangers } = require("../e2e/support/strangers");
 
 const MINUTES = Number(process.env.MINUTES || 30);

@@ -4,9 +4,9 @@ const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { POSIX, Run } = require("../harness");
 const { random } = require("../support/attack");
-const { Ledger } = require("../support/soak_ledger");
-const { Boots } = require("../support/soak_nodes");
-const { restartSingleNode } = require("../support/soak_single");
+const { Ledger } = require("../support/soak/soak_ledger");
+const { Boots } = require("../support/soak/soak_nodes");
+const { restartSingleNode } = require("../support/soak/soak_single");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}

@@ -1,4 +1,4 @@
-// Each option takes part in the soak, or support/soak_options.js says why it does not.
+// Each option takes part in the soak, or support/soak/soak_options.js says why it does not.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -6,8 +6,8 @@ const path = require("node:path");
 const { it } = require("node:test");
 const { Certs } = require("../certs");
 const { ROOT, Run } = require("../harness");
-const { clusterSettings, draw, textOf } = require("../support/soak_config");
-const { DRAWN, EXCUSED } = require("../support/soak_options");
+const { clusterSettings, draw, textOf } = require("../support/soak/soak_config");
+const { DRAWN, EXCUSED } = require("../support/soak/soak_options");
 
 const PLACE = {
   name: "beamgate",
@@ -47,7 +47,7 @@ const without = (all, some) => all.filter((option) => !some.includes(option));
 
 it("each option is drawn, set for all gateways, or excused with a reason", () => {
   const missing = without(options, [...used, ...excused]);
-  assert.deepEqual(missing, [], `tests/e2e/support/soak_options.js needs a row for: ${missing.join(" ")}`);
+  assert.deepEqual(missing, [], `tests/e2e/support/soak/soak_options.js needs a row for: ${missing.join(" ")}`);
 });
 
 it("each row names an option, and no option that is used has an excuse", () => {

@@ -1,4 +1,4 @@
-# The soak's service with a single node (tests/e2e/support/soak_single.js). As with a Repo, its functions and hooks fail
+# The soak's service with a single node (tests/e2e/support/soak/soak_single.js). As with a Repo, its functions and hooks fail
 # while the node boots.
 defmodule SoakSingle do
   @moduledoc false

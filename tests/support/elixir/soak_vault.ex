@@ -1,4 +1,4 @@
-# What the functions that tests/e2e/support/soak_hidden_draw.js draws have in common: their notes, and their hooks.
+# What the functions that tests/e2e/support/soak/soak_hidden_draw.js draws have in common: their notes, and their hooks.
 defmodule Vault do
   @moduledoc false
   defstruct [:shown, :secret]

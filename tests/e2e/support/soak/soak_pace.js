@@ -1,7 +1,7 @@
 // The pauses of the soak's traffic. They grow on a busy machine, where traffic at full pace would leave no CPU for the
 // events that end a round.
 "use strict";
-const { sleep } = require("../harness");
+const { sleep } = require("../../harness");
 
 const STRETCH_MAX = 30;
 

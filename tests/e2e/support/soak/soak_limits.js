@@ -1,8 +1,8 @@
 // The soak's input past the limits on one message. Each gateway refuses it, or in a dry run serves it, and goes on.
 "use strict";
 const assert = require("node:assert/strict");
-const { Conn } = require("../client");
-const { atLast, within } = require("../harness");
+const { Conn } = require("../../client");
+const { atLast, within } = require("../../harness");
 const { PAST_JSON_LIMITS } = require("./soak_kinds");
 
 const MALFORMED = 1011;

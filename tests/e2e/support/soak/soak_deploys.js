@@ -4,8 +4,8 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { ctl, eventually, sleep } = require("../harness");
-const { spySocket } = require("./phoenix_client");
+const { ctl, eventually, sleep } = require("../../harness");
+const { spySocket } = require("../phoenix_client");
 
 const PUSH_MS = 100;
 const SLOW_MS = 150; // of a handler and of a join/3, which are running when the notice comes

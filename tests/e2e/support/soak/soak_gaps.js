@@ -2,10 +2,10 @@
 // change gateways while nodes start, links are cut and a gateway stops. A number may be missing only if the reader
 // was told to load everything.
 "use strict";
-const { Conn } = require("../client");
-const { TIMED, atLast, eventually, patience, sleep } = require("../harness");
-const { NumberedConn } = require("./numbered_poller");
-const { PollConn } = require("./poller");
+const { Conn } = require("../../client");
+const { TIMED, atLast, eventually, patience, sleep } = require("../../harness");
+const { NumberedConn } = require("../numbered_poller");
+const { PollConn } = require("../poller");
 const { BOOT_MS } = require("./soak_nodes");
 
 const TOPIC = "count:soak";

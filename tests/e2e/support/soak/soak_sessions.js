@@ -2,8 +2,8 @@
 // session's own user, a guest gets none, and a logout closes the socket (H-200, H-203).
 "use strict";
 const assert = require("node:assert/strict");
-const { eventually, sleep } = require("../harness");
-const { Closed, Tab, newSession } = require("./sessions");
+const { eventually, sleep } = require("../../harness");
+const { Closed, Tab, newSession } = require("../sessions");
 const { pause } = require("./soak_pace");
 
 // The nodes share no database, so a socket that is between two of them gets the broadcast again.

@@ -6,15 +6,15 @@
 "use strict";
 const crypto = require("node:crypto");
 const { Presence } = require("phoenix");
-const { Conn } = require("../client");
-const { NumberedConn } = require("./numbered_poller");
-const { PollConn } = require("./poller");
-const { atLast, within } = require("../harness");
+const { Conn } = require("../../client");
+const { NumberedConn } = require("../numbered_poller");
+const { PollConn } = require("../poller");
+const { atLast, within } = require("../../harness");
 const { SECRET } = require("./soak_config");
 const { kindsFor } = require("./soak_kinds");
 const { describe } = require("./soak_ledger");
 const { pause } = require("./soak_pace");
-const { speakToon } = require("./toon_conn");
+const { speakToon } = require("../toon_conn");
 
 const LONG = 1500;
 const CLUB = "club:soak";

@@ -1,10 +1,10 @@
 // The clients of the service `vault`, by each interface. They judge nothing: all that they receive goes to the witness.
 "use strict";
-const { Conn } = require("../client");
-const { atLast, sleep, within } = require("../harness");
-const desk = require("./helpdesk");
-const { jwt, open } = require("./http_client");
-const { PollConn } = require("./poller");
+const { Conn } = require("../../client");
+const { atLast, sleep, within } = require("../../harness");
+const desk = require("../helpdesk");
+const { jwt, open } = require("../http_client");
+const { PollConn } = require("../poller");
 
 const ROOM = "private:vault"; // The stand-in's fetch/2 hides things in such topics.
 const LINGER_MS = 300; // Some followers stay for the checks of their streams.

@@ -5,7 +5,7 @@
 const assert = require("node:assert/strict");
 const http = require("node:http");
 const { text: readText } = require("node:stream/consumers");
-const { atLast, within } = require("../harness");
+const { atLast, within } = require("../../harness");
 const { KINDS } = require("./soak_kinds");
 const { describe } = require("./soak_ledger");
 const { pause } = require("./soak_pace");

@@ -5,10 +5,10 @@
 const assert = require("node:assert/strict");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { atLast, eventually, sleep } = require("../harness");
-const { QueryTab, loadAsInBrowser } = require("./query_tab");
+const { atLast, eventually, sleep } = require("../../harness");
+const { QueryTab, loadAsInBrowser } = require("../query_tab");
 const { pause } = require("./soak_pace");
-const { clientSource } = require("./till");
+const { clientSource } = require("../till");
 
 const DELAY_MS = 500;
 

@@ -3,8 +3,8 @@
 // its node. How it is told depends on its kind.
 "use strict";
 const assert = require("node:assert/strict");
-const { Conn } = require("../client");
-const { patience, sleep } = require("../harness");
+const { Conn } = require("../../client");
+const { patience, sleep } = require("../../harness");
 const { DEFLATE } = require("./soak");
 const { pause } = require("./soak_pace");
 

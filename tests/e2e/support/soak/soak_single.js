@@ -4,7 +4,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { eventually, sleep } = require("../harness");
+const { eventually, sleep } = require("../../harness");
 const { Client } = require("./soak");
 const { LONG_MS } = require("./soak_config");
 const { describe } = require("./soak_ledger");

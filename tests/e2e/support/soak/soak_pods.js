@@ -2,9 +2,9 @@
 // the gateway finds the rest through those (N-7600, N-7601).
 "use strict";
 const assert = require("node:assert/strict");
-const { Conn } = require("../client");
-const { eventually } = require("../harness");
-const { addressOf, connect, distinct, startPod } = require("./pods");
+const { Conn } = require("../../client");
+const { eventually } = require("../../harness");
+const { addressOf, connect, distinct, startPod } = require("../pods");
 
 const [ONE, TWO, RUNNER] = [1, 2, 3].map((number) => `pod${number}@${addressOf(number)}`);
 // An address in discovery.dns is a name that never changes its answer.

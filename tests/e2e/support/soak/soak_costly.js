@@ -1,8 +1,8 @@
 // The soak's costly address (W-8100). It needs more than its share of the CPU beside the honest clients, and leaves
 // while some of its connections still wait.
 "use strict";
-const { eventually } = require("../harness");
-const { hello, keyUpdates, pings, pipelinedRequests, resetAll } = require("./costly");
+const { eventually } = require("../../harness");
+const { hello, keyUpdates, pings, pipelinedRequests, resetAll } = require("../costly");
 const { metricsOf } = require("./soak_world");
 
 const ADDRESS = "127.0.0.66";

@@ -2,7 +2,7 @@
 // node are booted in advance. Each gets the name when its turn comes.
 "use strict";
 const fs = require("node:fs");
-const { BeamNode, ROOT, eventually } = require("../harness");
+const { BeamNode, ROOT, eventually } = require("../../harness");
 
 const BOOT_MS = 240000; // also for the modules that a node loads later
 const SLOW_BOOT_MS = 2000;

@@ -12,7 +12,7 @@
 //   isSpecial  whether only events send it
 "use strict";
 const { isDeepStrictEqual } = require("node:util");
-const { TIMED } = require("../harness");
+const { TIMED } = require("../../harness");
 
 const own = (q, result) => result === q.v;
 const hooked = (q, result) => result?.[0] === "a" && result[1] === q.v;

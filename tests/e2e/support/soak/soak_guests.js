@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { runInThisContext } = require("node:vm");
 const { pause } = require("./soak_pace");
-const { clientSource, compileClient } = require("./till");
+const { clientSource, compileClient } = require("../till");
 
 function mayGuestsCall({ sockets }) {
   const [channel] = sockets[0].channels;

@@ -2,9 +2,9 @@
 // fail while things break, but one that ends well is whole and its user's own. No file is left (F-1631..F-1638).
 "use strict";
 const assert = require("node:assert/strict");
-const { eventually } = require("../harness");
-const desk = require("./helpdesk");
-const { post, read } = require("./http_client");
+const { eventually } = require("../../harness");
+const desk = require("../helpdesk");
+const { post, read } = require("../http_client");
 const { pause } = require("./soak_pace");
 
 // These three give nothing if the request has failed.

@@ -5,8 +5,8 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
-const { POSIX, ctl, eventually, httpGet, sleep } = require("../harness");
-const { runnersOf } = require("./runners");
+const { POSIX, ctl, eventually, httpGet, sleep } = require("../../harness");
+const { runnersOf } = require("../runners");
 const { CLUB, Client, live } = require("./soak");
 const { floodFromOneAddress } = require("./soak_costly");
 const { deployUnderWriters } = require("./soak_deploys");

@@ -5,7 +5,7 @@ const yaml = require("js-yaml");
 const { CHANNEL } = require("./soak_gaps");
 const { DRAWN } = require("./soak_options");
 const { dnsOf, podService } = require("./soak_pods");
-const { BALANCER } = require("./strangers");
+const { BALANCER } = require("../strangers");
 
 const SECRET = "0123456789abcdef".repeat(4);
 // Timeouts that no slow machine may reach.
