@@ -4,7 +4,7 @@
 
 #include "base/log.h"
 #include "base/outliers.h"
-#include "edge/guest.h"
+#include "edge/app_clients.h"
 #include "hosted/hosted_nodes.h"
 #include "hosted/move_pace.h"
 #include "replies_due.h"

@@ -1,4 +1,4 @@
-/* frames.h: passes a client's frames to its node (hosted_route.c) and back (hosted_frames.c), under flow control
+/* frames.h: passes a client's frames to its node (hosted_inbound.c) and back (hosted_frames.c), under flow control
  * (hosted_flow.c). */
 #ifndef BEAMGATE_HOSTED_FRAMES_H
 #define BEAMGATE_HOSTED_FRAMES_H

@@ -50,7 +50,7 @@ FNR == 1 {
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next
     # The sub-folders of the edge read its options and its table of functions for applications, but call nothing of it.
-    if (own ~ /^edge\// && (header == "edge/edge.h" || header == "edge/guest.h")) next
+    if (own ~ /^edge\// && (header == "edge/edge.h" || header == "edge/app_clients.h")) next
     if (!(folder(header) in rank)) bad(FILENAME " includes " header ", which is in no layer")
     else if (own in rank && rank[folder(header)] > rank[own]) bad(FILENAME " includes " header " of a higher layer")
 }

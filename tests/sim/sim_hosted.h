@@ -16,7 +16,7 @@
 #define BEAMGATE_SIM_HOSTED_H
 
 #include "cluster/dist/dist_message.h"
-#include "edge/guest.h"
+#include "edge/app_clients.h"
 #include "hosted/hosted.h"
 #include "messaging/relay/relay_groups.h"
 #include "sim.h"

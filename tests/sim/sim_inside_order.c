@@ -1,7 +1,7 @@
 /* sim_inside_order.c: see sim_inside.h. */
 #include "sim_inside.h"
 
-#include "c_src/functions/request/quotas/request_order.c" /* NOLINT(bugprone-suspicious-include) */
+#include "c_src/functions/request/quotas/channel_order.c" /* NOLINT(bugprone-suspicious-include) */
 
 struct list *inside_lines(const struct gateway *gw)
 {

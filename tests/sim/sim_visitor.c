@@ -1,6 +1,7 @@
 /*
  * sim_visitor.c: simulates the clients. Clients use one socket for channels of the application, functions, a relay
- * group and broadcasts. They come, go and stop reading at any moment. This file also stands in for c_src/edge/guest.c.
+ * group and broadcasts. They come, go and stop reading at any moment. This file also stands in for
+ * c_src/edge/app_clients.c.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include "base/development.h"
 #include "base/log.h"
 #include "codec/json/json.h"
-#include "edge/guest.h"
+#include "edge/app_clients.h"
 #include "functions/rules/version.h"
 
 enum { VSN_MAX = 64, SHOWN_VALUES = 4 };

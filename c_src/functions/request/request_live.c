@@ -2,7 +2,7 @@
 #include "request_live.h"
 
 #include "answer/request_answer.h"
-#include "nodes/request_ordering.h"
+#include "nodes/node_sort.h"
 #include "nodes/request_releases.h"
 #include "quotas/request_share.h"
 #include "record/request_exposed.h"

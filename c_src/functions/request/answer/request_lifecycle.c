@@ -10,7 +10,7 @@
 #include "../load/request_balance.h"
 #include "../nodes/node_wait.h"
 #include "../nodes/request_releases.h"
-#include "../quotas/request_order.h"
+#include "../quotas/channel_order.h"
 #include "../quotas/request_share.h"
 #include "../record/request_state.h"
 #include "../report/request_report.h"

@@ -19,7 +19,7 @@
 #include "../record/request_state.h"
 #include "../report/request_report.h"
 #include "base/shared_clients.h"
-#include "request_order.h"
+#include "channel_order.h"
 #include "request_queue.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */

@@ -39,13 +39,13 @@ struct gateway {
     struct exception_reports *exceptions; /* report/request_exception.c */
     struct losses *losses;                /* report/request_outcome.c */
     struct shares *shares;                /* quotas/request_share.c */
-    struct lines *lines;                  /* quotas/request_order.c */
+    struct lines *lines;                  /* quotas/channel_order.c */
     struct slow_clients *slow_clients;    /* quotas/request_pace.c */
     struct function_loads *functions;     /* load/request_function.c */
     const struct native_ops *native;      /* nodes/request_native.c; NULL: no function runs in the gateway itself */
     struct routing *routing;              /* nodes/nodes_internal.h */
     struct node_waits *node_waits;        /* nodes/node_wait_internal.h */
-    struct ordering_notes *ordering;      /* nodes/request_ordering.c */
+    struct ordering_notes *ordering;      /* nodes/node_sort.c */
     struct specs *specs;                  /* checks/request_spec.c */
     struct after_hooks *after_hooks;      /* answer/request_after.c */
     struct backlogs *backlogs;            /* answer/request_backlog.c */

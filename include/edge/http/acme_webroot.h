@@ -1,4 +1,5 @@
-/* acme.h: answers the HTTP challenges of an ACME client (RFC 8555 section 8.3) from the folder that it writes to. */
+/* acme_webroot.h: answers the HTTP challenges of an ACME client (RFC 8555 section 8.3) from the folder that it writes
+ * to. */
 #ifndef BEAMGATE_ACME_H
 #define BEAMGATE_ACME_H
 

@@ -1,6 +1,6 @@
 /*
- * hosted_route.c: takes a client's messages to its socket. During a move, move_rule.c says which of them wait, and they
- * follow in their order when their topic has a socket again.
+ * hosted_inbound.c: takes a client's messages to its socket. During a move, move_rule.c says which of them wait, and
+ * they follow in their order when their topic has a socket again.
  */
 #include "frames.h"
 #include "move.h"

@@ -1,10 +1,10 @@
 /*
- * acme.c: reads the file of a challenge on the thread pool, one at a time, while its client waits.
+ * acme_webroot.c: reads the file of a challenge on the thread pool, one at a time, while its client waits.
  *
  * Invariant: a request names only a regular file directly in the challenges' folder. A token has neither dots nor
  * slashes, and a link in its place is not followed.
  */
-#include "edge/http/acme.h"
+#include "edge/http/acme_webroot.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /*
- * request_order.h: makes a request wait, as REQUEST_IN_LINE, for the earlier ones of its channel. By default it waits
+ * channel_order.h: makes a request wait, as REQUEST_IN_LINE, for the earlier ones of its channel. By default it waits
  * only for calls that may write. The waiting requests are the tail of the channel's struct request_list. When the
  * channel closes, a struct line takes them over, and they still run in their order.
  */

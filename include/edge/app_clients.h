@@ -1,7 +1,7 @@
 /*
- * guest.h: clients whose socket runs in an application on another node. A part above the edge knows which paths belong
- * to applications, forwards the requests for them, and gets the messages that no channel of the gateway takes. It
- * writes the application's frames into the client's transport.
+ * app_clients.h: clients whose socket runs in an application on another node. A part above the edge knows which paths
+ * belong to applications, forwards the requests for them, and gets the messages that no channel of the gateway takes.
+ * It writes the application's frames into the client's transport.
  *
  * The life of such a client is request(), edge_admit(), begin(), message()*, end().
  */

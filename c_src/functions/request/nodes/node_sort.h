@@ -1,5 +1,5 @@
 /*
- * request_ordering.h: sorts a request's nodes by preference (E-170). The nodes may change while a call waits, so they
+ * node_sort.h: sorts a request's nodes by preference (E-170). The nodes may change while a call waits, so they
  * are sorted again just before it is sent. A key, a pin and a node's silence bend that order.
  */
 #ifndef BEAMGATE_REQUEST_ORDERING_H

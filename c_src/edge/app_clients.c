@@ -1,4 +1,4 @@
-/* guest.c: holds the clients whose request is with an application, and passes the application's answer on. */
+/* app_clients.c: holds the clients whose request is with an application, and passes the application's answer on. */
 #include "edge_internal.h"
 
 #include <stdlib.h>

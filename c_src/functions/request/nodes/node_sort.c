@@ -1,5 +1,5 @@
-/* request_ordering.c: see request_ordering.h. */
-#include "request_ordering.h"
+/* node_sort.c: see node_sort.h. */
+#include "node_sort.h"
 
 #include <stdlib.h>
 
