@@ -17,46 +17,46 @@ struct app_waiting {
 
 static void resume_delayed(struct timer *t)
 {
-    struct edge *ed = container_of(t, struct edge, guests.resume);
-    struct guests *gs = &ed->guests;
+    struct edge *ed = container_of(t, struct edge, app_clients.resume);
+    struct app_clients *clients = &ed->app_clients;
     size_t at = 0;
-    for (handle_t client; at < gs->due && at < RESUMED_AT_ONCE * sizeof(client); at += sizeof(client)) {
-        memcpy(&client, gs->delayed.data + at, sizeof(client));
+    for (handle_t client; at < clients->due && at < RESUMED_AT_ONCE * sizeof(client); at += sizeof(client)) {
+        memcpy(&client, clients->delayed.data + at, sizeof(client));
         ed->origin = ORIGIN_NOT_ASKED;
         http_exchange_resume(ed->http, client); /* may delay the client again */
     }
-    buf_consume(&gs->delayed, at);
-    gs->due -= at;
-    if (gs->due)
+    buf_consume(&clients->delayed, at);
+    clients->due -= at;
+    if (clients->due)
         timer_arm_in(ed->o.timers, t, 0);
-    else if (!gs->delayed.len)
-        buf_fini(&gs->delayed);
+    else if (!clients->delayed.len)
+        buf_fini(&clients->delayed);
 }
 
-void edge_resume_delayed(struct edge *ed)
+void app_clients_resume(struct edge *ed)
 {
-    ed->guests.due = ed->guests.delayed.len;
-    if (ed->guests.due)
-        timer_arm_in(ed->o.timers, &ed->guests.resume, 0);
+    ed->app_clients.due = ed->app_clients.delayed.len;
+    if (ed->app_clients.due)
+        timer_arm_in(ed->o.timers, &ed->app_clients.resume, 0);
 }
 
 /* The request is routed again afterwards, because only a node can say which paths are sockets. */
-bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct hosted_path *host)
+bool app_clients_delay(struct edge *ed, const struct http_head *h, const struct hosted_path *host)
 {
-    struct guests *gs = &ed->guests;
-    if (ed->drain.fn || !slice_is(h->method, "GET") || !gs->ops->expects_node(gs->ops->ctx, host) ||
-        gs->ops->polls(gs->ops->ctx, h) != APP_POLL_NONE || gs->delayed.len >= WAITING_MAX * sizeof(handle_t) ||
-        !buf_reserve(&gs->delayed, sizeof(handle_t)))
+    struct app_clients *clients = &ed->app_clients;
+    if (ed->drain.fn || !slice_is(h->method, "GET") || !clients->ops->expects_node(clients->ops->ctx, host) ||
+        clients->ops->polls(clients->ops->ctx, h) != APP_POLL_NONE ||
+        clients->delayed.len >= WAITING_MAX * sizeof(handle_t) || !buf_reserve(&clients->delayed, sizeof(handle_t)))
         return false;
     handle_t client = http_exchange_open(ed->http, NULL, NULL, 0);
-    buf_add(&gs->delayed, &client, sizeof(client));
+    buf_add(&clients->delayed, &client, sizeof(client));
     return client != HANDLE_NONE;
 }
 
-void guests_init(struct guests *gs)
+void app_clients_init(struct app_clients *clients)
 {
-    gs->resume.fn = resume_delayed;
-    slots_init(&gs->waiting, WAITING_MAX);
+    clients->resume.fn = resume_delayed;
+    slots_init(&clients->waiting, WAITING_MAX);
 }
 
 static void waiting_free(struct app_waiting *w)
@@ -66,30 +66,30 @@ static void waiting_free(struct app_waiting *w)
     free(w);
 }
 
-void guests_fini(struct edge *ed)
+void app_clients_fini(struct edge *ed)
 {
-    struct guests *gs = &ed->guests;
+    struct app_clients *clients = &ed->app_clients;
     uint32_t pos = 0;
     struct app_waiting *w;
-    while ((w = slots_next(&gs->waiting, &pos, NULL)) != NULL)
+    while ((w = slots_next(&clients->waiting, &pos, NULL)) != NULL)
         waiting_free(w);
-    slots_fini(&gs->waiting);
-    timer_disarm(ed->o.timers, &gs->resume);
-    buf_fini(&gs->delayed);
+    slots_fini(&clients->waiting);
+    timer_disarm(ed->o.timers, &clients->resume);
+    buf_fini(&clients->delayed);
 }
 
-void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
+void edge_set_app_ops(struct edge *ed, const struct app_ops *ops)
 {
-    ed->guests.ops = ed->paths.app_ops = ed->phoenix.guests = ops;
+    ed->app_clients.ops = ed->paths.app_ops = ed->phoenix.guests = ops;
 }
 
 static void on_gone(void *ctx, uint64_t ticket, struct slice unsent)
 {
-    struct guests *gs = ctx;
-    struct app_waiting *w = slots_remove(&gs->waiting, ticket);
+    struct app_clients *clients = ctx;
+    struct app_waiting *w = slots_remove(&clients->waiting, ticket);
     (void)unsent;
     if (w)
-        gs->ops->forget(gs->ops->ctx, w->asked);
+        clients->ops->forget(clients->ops->ctx, w->asked);
     waiting_free(w);
 }
 
@@ -104,34 +104,35 @@ static enum app_request_kind wish_of(const struct upgrade *up)
 
 /* A client that numbers its messages takes a 503 for a lost answer, and asks again. So it is told that its session has
  * ended, in Phoenix's way (A-022). */
-static void refuse_ended_session(const struct guests *gs, const struct http_head *h, struct http_response *res)
+static void refuse_ended_session(const struct app_clients *clients, const struct http_head *h,
+                                 struct http_response *res)
 {
     struct poll_number number;
     bool is_numbered =
         poll_number_read(h->query, slice_is(h->method, "GET") ? POLL_GET : POLL_POST, &number) && number.is_given;
-    if (is_numbered && gs->ops->polls(gs->ops->ctx, h) == APP_POLL_ENDED)
+    if (is_numbered && clients->ops->polls(clients->ops->ctx, h) == APP_POLL_ENDED)
         http_poll_answer(res, 410);
 }
 
-void edge_ask_app(struct edge *ed, const struct http_head *h, const struct client_source *from,
-                  struct http_response *res)
+void app_clients_forward(struct edge *ed, const struct http_head *h, const struct client_source *from,
+                         struct http_response *res)
 {
-    struct guests *gs = &ed->guests;
+    struct app_clients *clients = &ed->app_clients;
     struct upgrade *up = &ed->upgrade;
-    if (edge_delay_for_app(ed, h, up->host))
+    if (app_clients_delay(ed, h, up->host))
         return;
     struct app_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
-    uint64_t ticket = w ? slots_add(&gs->waiting, w) : HANDLE_NONE;
+    uint64_t ticket = w ? slots_add(&clients->waiting, w) : HANDLE_NONE;
     const bool wants_caller = socket_has_auth(up->config, AUTH_APPLICATION);
     const struct app_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket, wants_caller};
     bool waits = false;
     res->status = up->key.len <= sizeof(w->key) ? 503 : 400;
     if (ticket != HANDLE_NONE)
-        w->asked = gs->ops->request(gs->ops->ctx, &req, &waits);
+        w->asked = clients->ops->request(clients->ops->ctx, &req, &waits);
     if (ticket == HANDLE_NONE || w->asked == HANDLE_NONE) {
-        slots_remove(&gs->waiting, ticket);
+        slots_remove(&clients->waiting, ticket);
         free(w);
-        refuse_ended_session(gs, h, res);
+        refuse_ended_session(clients, h, res);
         return;
     }
     char *at = w->key;
@@ -139,41 +140,41 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
     w->up.key = slice_keep(&at, up->key);
     identity_init(&up->who);
     w->is_poll = waits && slice_is(h->method, "GET");
-    w->client = http_exchange_open(ed->http, &exchange_events, gs, ticket);
+    w->client = http_exchange_open(ed->http, &exchange_events, clients, ticket);
     if (w->client == HANDLE_NONE)
-        on_gone(gs, ticket, SLICE_NONE);
+        on_gone(clients, ticket, SLICE_NONE);
     else if (waits)
         http_exchange_park(ed->http, w->client, w->is_poll ? HTTP_PARK_POLL : HTTP_PARK_WITH_BODY);
     else /* connect/3 may take longer than a handshake, and hosted/ has its own timeout for that (H-093). */
         http_exchange_park(ed->http, w->client, HTTP_PARK_COUNTED);
 }
 
-bool guests_await_reply(const struct edge *ed)
+bool app_clients_await_reply(const struct edge *ed)
 {
-    const struct guests *gs = &ed->guests;
+    const struct app_clients *clients = &ed->app_clients;
     const struct app_waiting *w;
-    for (uint32_t pos = 0; (w = slots_next(&gs->waiting, &pos, NULL)) != NULL;)
-        if (w->is_poll && gs->ops->poll_awaits_reply(gs->ops->ctx, w->asked))
+    for (uint32_t pos = 0; (w = slots_next(&clients->waiting, &pos, NULL)) != NULL;)
+        if (w->is_poll && clients->ops->poll_awaits_reply(clients->ops->ctx, w->asked))
             return true;
     return false;
 }
 
-void guests_end_polls(struct edge *ed)
+void app_clients_end_polls(struct edge *ed)
 {
-    struct guests *gs = &ed->guests;
+    struct app_clients *clients = &ed->app_clients;
     const struct app_waiting *w;
     handle_t ticket;
-    for (uint32_t pos = 0; (w = slots_next(&gs->waiting, &pos, &ticket)) != NULL;) {
+    for (uint32_t pos = 0; (w = slots_next(&clients->waiting, &pos, &ticket)) != NULL;) {
         if (!w->is_poll)
             continue;
-        gs->ops->forget(gs->ops->ctx, w->asked);
-        edge_respond(ed, ticket, &(struct http_response){.status = 503});
+        clients->ops->forget(clients->ops->ctx, w->asked);
+        app_clients_respond(ed, ticket, &(struct http_response){.status = 503});
     }
 }
 
-void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
+void app_clients_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
-    struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    struct app_waiting *w = slots_remove(&ed->app_clients.waiting, ticket);
     /* phoenix.js stops polling for ever at JSON without a status, such as Phoenix's error page (L-032). */
     const struct http_response bare = {.status = res->status};
     if (w)
@@ -181,9 +182,9 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
     waiting_free(w);
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
+void app_clients_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
-    struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    struct app_waiting *w = slots_remove(&ed->app_clients.waiting, ticket);
     struct app_admission rest = *a;
     if (w && socket_has_auth(w->up.config, AUTH_APPLICATION) && identity_take_caller(a->caller, &w->up.who) != NULL) {
         http_exchange_answer(ed->http, w->client, &(struct http_response){.status = 500});
@@ -198,14 +199,14 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
         identity_fini(&ed->upgrade.who);
     }
     if (rest.client)
-        ed->guests.ops->end(rest.client); /* The client has left, or has found no room. */
+        ed->app_clients.ops->end(rest.client); /* The client has left, or has found no room. */
     waiting_free(w);
 }
 
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
-                                     const struct transport_ops *ops)
+struct transport *app_clients_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
+                                            const struct transport_ops *ops)
 {
-    const struct app_waiting *w = slots_get(&ed->guests.waiting, ticket);
+    const struct app_waiting *w = slots_get(&ed->app_clients.waiting, ticket);
     const struct client_source *from = w && !ed->drain.fn ? http_exchange_source(ed->http, w->client) : NULL;
     struct app_admission rest = *a;
     struct transport *t = NULL;
@@ -223,11 +224,11 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     }
     free(t);
     if (rest.client)
-        ed->guests.ops->end(rest.client);
+        ed->app_clients.ops->end(rest.client);
     return NULL;
 }
 
-void edge_app_answered(const struct transport *t)
+void app_clients_answered(const struct transport *t)
 {
     handover_answered(t->socket->extra->handover);
 }

@@ -11,7 +11,7 @@
 
 struct hosted {
     struct hosted_options o;
-    struct guest_ops ops;
+    struct app_ops ops;
     struct hosted_watcher watcher;
     struct replies_due replies;
     struct app *apps;
@@ -111,12 +111,12 @@ bool node_by_pattern(const struct app_node *n);
 
 /* Returns the record of a path, which the first call makes. Returns NULL without memory, or if there are too many. */
 struct hosted_path *host_need(struct app *app, struct slice path);
-/* Implements guest_ops.find. */
+/* Implements app_ops.find. */
 struct hosted_path *host_find(void *hosted, const struct http_head *h, uint16_t port,
                               const struct socket_config **config);
-/* Implements guest_ops.find_base. */
+/* Implements app_ops.find_base. */
 struct slice host_find_base(void *hosted, const struct http_head *h, uint16_t port, struct slice *rest);
-/* Implements guest_ops.find_router. */
+/* Implements app_ops.find_router. */
 struct hosted_path *host_find_router(void *hosted, const struct http_head *h, uint16_t port,
                                      const struct socket_config **config);
 /* Tells whether the path is one of the socket's own routes, and so cannot be a page. */

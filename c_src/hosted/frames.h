@@ -5,9 +5,9 @@
 
 #include "client.h"
 
-/* Implement guest_ops.message and .idle. */
-void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload);
-bool frames_idle(struct hosted_client *c, uint32_t timeout_ms);
+/* Implement app_ops.message and .idle. */
+void inbound_message(struct hosted_client *c, enum frame_type type, struct slice payload);
+bool inbound_idle(struct hosted_client *c, uint32_t timeout_ms);
 /* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it. */
 void frames_to_client(struct hosted_client *c, enum frame_type type, struct slice payload, struct shared_frames *shared,
                       bool may_end);

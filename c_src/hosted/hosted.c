@@ -171,29 +171,29 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
     slots_init(&h->asked, EXCHANGES_MAX);
     slots_init(&h->topics, TOPICS_MAX);
     map_init(&h->sessions);
-    h->ops = (struct guest_ops){.ctx = h,
-                                .find = host_find,
-                                .find_router = host_find_router,
-                                .find_base = host_find_base,
-                                .may_be_ours = may_be_ours,
-                                .may_be_shared = may_be_shared,
-                                .expects_node = expects_node,
-                                .polls = forward_polls,
-                                .request = on_request,
-                                .forget = on_forget,
-                                .poll_awaits_reply = forward_awaits_reply,
-                                .begin = client_begin,
-                                .message = frames_from_client,
-                                .idle = frames_idle,
-                                .show = client_show,
-                                .state = client_put_state,
-                                .end = client_end,
-                                .take_turn = drain_take_turn,
-                                .channels = drain_channels_of,
-                                .release = session_release,
-                                .awaits_reply = awaits_reply,
-                                .announce_restart = topics_announce_restart,
-                                .has_pubsub = has_pubsub};
+    h->ops = (struct app_ops){.ctx = h,
+                              .find = host_find,
+                              .find_router = host_find_router,
+                              .find_base = host_find_base,
+                              .may_be_ours = may_be_ours,
+                              .may_be_shared = may_be_shared,
+                              .expects_node = expects_node,
+                              .polls = forward_polls,
+                              .request = on_request,
+                              .forget = on_forget,
+                              .poll_awaits_reply = forward_awaits_reply,
+                              .begin = client_begin,
+                              .message = inbound_message,
+                              .idle = inbound_idle,
+                              .show = client_show,
+                              .state = client_put_state,
+                              .end = client_end,
+                              .take_turn = drain_take_turn,
+                              .channels = drain_channels_of,
+                              .release = session_release,
+                              .awaits_reply = awaits_reply,
+                              .announce_restart = topics_announce_restart,
+                              .has_pubsub = has_pubsub};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     int rc = h->apps ? replies_due_init(&h->replies, o->workers, o->metrics, e) : BG_ENOMEM;
     for (uint32_t i = 0; h->apps && i < o->applications_count; i++) {
@@ -206,7 +206,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
         hosted_free(h);
         return NULL;
     }
-    edge_set_guests(o->edge, &h->ops);
+    edge_set_app_ops(o->edge, &h->ops);
     return h;
 }
 

@@ -82,7 +82,7 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
     client_settle(c, n);
     if (!moves) {
         a->client = c;
-        edge_admit(client_part(c)->o.edge, take_ticket(c), a);
+        app_clients_admit(client_part(c)->o.edge, take_ticket(c), a);
     } else if (c->request->wants_caller && !term_equal(request_caller(c->request), a->caller)) {
         log_limited(LOG_INFO, "hosted", "the next node names another caller, closing", "conn=%u path=%s",
                     c->transport->id, c->x.host->path);

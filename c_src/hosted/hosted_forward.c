@@ -49,7 +49,7 @@ struct forward {
 
 void forward_status(struct hosted *h, uint64_t ticket, unsigned status)
 {
-    edge_respond(h->o.edge, ticket, &(struct http_response){.status = status});
+    app_clients_respond(h->o.edge, ticket, &(struct http_response){.status = status});
 }
 
 /* Fills in the headers and the body. Returns NULL, or why the response cannot be sent. */
@@ -74,7 +74,7 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
     buf_init(&res.headers, RESPONSE_HEADERS_MAX);
     const char *fault = fill_response(&res, response);
     if (!fault) {
-        edge_respond(h->o.edge, ticket, &res);
+        app_clients_respond(h->o.edge, ticket, &res);
     } else {
         log_limited(LOG_WARNING, "hosted", "a response of the application cannot be sent",
                     "status=%u reason=\"%s\" hint=\"%s\"", res.status, fault,
@@ -274,8 +274,8 @@ static bool session_open(const struct forward *f, struct app_node *n, struct sli
     metric_inc(h->o.metrics, METRIC_CLIENT_POLLING);
     if (map_put(&h->sessions, slice_keep(&at, token), s) != BG_OK) {
         client_end(c);
-    } else if (edge_admit_session(h->o.edge, f->ticket, &(struct app_admission){.client = c, .id = buf_slice(&f->id)},
-                                  &session_ops)) {
+    } else if (app_clients_admit_session(h->o.edge, f->ticket,
+                                         &(struct app_admission){.client = c, .id = buf_slice(&f->id)}, &session_ops)) {
         watch_server(s, n, f->server);
         return true;
     }
@@ -310,7 +310,7 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
     if (gone && reply.token.len && !session_open(f, n, reply.token)) {
         struct http_response res = {0};
         http_poll_answer(&res, 500);
-        edge_respond(h->o.edge, f->ticket, &res);
+        app_clients_respond(h->o.edge, f->ticket, &res);
         buf_fini(&res.headers);
         buf_fini(&res.body);
     } else {
@@ -418,7 +418,7 @@ static void follow_body(struct hosted_client *c, struct slice body)
         body = end ? slice_make(end + 1, body.len - line.len - 1) : SLICE_NONE;
         metric_inc(m, METRIC_CLIENT_FRAMES_IN);
         if (json_kind(line) == JSON_ARRAY || json_kind(line) == JSON_OBJECT)
-            frames_from_client(c, FRAME_TEXT, line);
+            inbound_message(c, FRAME_TEXT, line);
     }
 }
 

@@ -194,7 +194,7 @@ static void follow_session(struct hosted_client *c, enum frame_type type, struct
         topics_note(c, &f, payload);
 }
 
-void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload)
+void inbound_message(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     bool data = type == FRAME_TEXT || type == FRAME_BINARY;
     if (type == FRAME_TEXT && !c->any_text && !c->session &&
@@ -215,7 +215,7 @@ void frames_from_client(struct hosted_client *c, enum frame_type type, struct sl
 }
 
 /* The timeout runs from the end of the last handle_in/2, which only the client's process knows. */
-bool frames_idle(struct hosted_client *c, uint32_t timeout_ms)
+bool inbound_idle(struct hosted_client *c, uint32_t timeout_ms)
 {
     return client_has_socket(c) && c->x.upgraded && node_tell(c->node, c->pid, "idle", timeout_ms);
 }
@@ -248,7 +248,7 @@ static bool send_held(struct hosted_client *c, const struct channel_frame *f, en
     return true;
 }
 
-void route_resume(struct hosted_client *c)
+void inbound_resume(struct hosted_client *c)
 {
     struct client_bufs *bufs = &c->transport->shared->bufs;
     struct client_buf *held = c->held;

@@ -131,7 +131,7 @@ void app_wake_clients(struct app *app)
 {
     app_give_soon(app);
     if (app->delays)
-        edge_resume_delayed(app->h->o.edge);
+        app_clients_resume(app->h->o.edge);
     app->delays = false;
 }
 

@@ -454,7 +454,7 @@ bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
             (is_error_reply(&f, frame) ? count_event_refused : count_event_survived)(ch);
         }
         if (!c->replies_due)
-            edge_app_answered(c->transport);
+            app_clients_answered(c->transport);
     }
     if (reply)
         return !is_pending(ch) || !slice_eq(f.ref, channel_ref(ch)) || on_join_reply(ch, &f);

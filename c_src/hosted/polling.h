@@ -5,9 +5,9 @@
 
 #include "client.h"
 
-/* Forwards a request that is no WebSocket handshake. See guest_ops.request. */
+/* Forwards a request that is no WebSocket handshake. See app_ops.request. */
 handle_t forward_request(struct hosted *h, const struct app_request *req, bool *waits);
-/* Implements guest_ops.polls. */
+/* Implements app_ops.polls. */
 enum app_poll forward_polls(void *hosted, const struct http_head *h);
 /* Gives the application's response to the client of a ticket. With off_route a page becomes 404. */
 void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route);
@@ -17,11 +17,11 @@ void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
 void session_disconnect(const struct app_node *n, struct remote_pid pid);
 /* Starts a process with these ops, which monitors that session. Returns HANDLE_NONE if that fails. */
 handle_t session_watch(const struct app_node *n, struct remote_pid pid, const struct process_ops *ops, void *owner);
-/* Implements guest_ops.poll_awaits_reply. */
+/* Implements app_ops.poll_awaits_reply. */
 bool forward_awaits_reply(void *hosted, handle_t asked);
 /* Tells whether the session lacks the reply to a message, through whichever worker that has gone. */
 bool session_awaits_reply(const struct poll_session *s);
-/* Implements guest_ops.release. */
+/* Implements app_ops.release. */
 bool session_release(struct hosted_client *c);
 /* The client of a session has ended. */
 void session_end(struct poll_session *s);

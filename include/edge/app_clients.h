@@ -3,10 +3,11 @@
  * belong to applications, forwards the requests for them, and gets the messages that no channel of the gateway takes.
  * It writes the application's frames into the client's transport.
  *
- * The life of such a client is request(), edge_admit(), begin(), message()*, end().
+ * The life of such a client is request(), app_clients_admit(), begin(), message()*, end(). The Phoenix socket keeps it
+ * in the member `guest`, although it may well have a user.
  */
-#ifndef BEAMGATE_GUEST_H
-#define BEAMGATE_GUEST_H
+#ifndef BEAMGATE_APP_CLIENTS_H
+#define BEAMGATE_APP_CLIENTS_H
 
 #include "edge/auth/upgrade.h"
 #include "net/ws_server.h"
@@ -35,13 +36,13 @@ struct app_request {
 enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION, APP_POLL_ENDED };
 
 /* What a stop needs to know of a client's channels in the application. */
-struct guest_channels {
+struct app_channels {
     bool has_live_views;
     bool has_others;        /* channels whose client buffers its pushes after phx_error */
     bool end_with_endpoint; /* whether their endpoint stops after this drain, and no slow `drainer` paces them */
 };
 
-struct guest_ops {
+struct app_ops {
     void *ctx;
     /* Returns the path that serves a request which came to that port, or NULL. *config lives as long as the edge. */
     struct hosted_path *(*find)(void *ctx, const struct http_head *h, uint16_t port,
@@ -56,11 +57,11 @@ struct guest_ops {
     /* The same for a path of `sockets`, if its clients are to wait until that is known (H-057). */
     bool (*may_be_shared)(void *ctx);
     /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the
-     * paths that are not known yet. After true, edge_resume_delayed() follows within seconds. */
+     * paths that are not known yet. After true, app_clients_resume() follows within seconds. */
     bool (*expects_node)(void *ctx, const struct hosted_path *host);
     enum app_poll (*polls)(void *ctx, const struct http_head *h);
-    /* Forwards a request. edge_admit() or edge_respond() follows, never before this returns. Returns the handle for
-     * forget(), or HANDLE_NONE if the answer is 503. *waits is set if the response may take any time. */
+    /* Forwards a request. app_clients_admit() or app_clients_respond() follows, never before this returns. Returns the
+     * handle for forget(), or HANDLE_NONE if the answer is 503. *waits is set if the response may take any time. */
     handle_t (*request)(void *ctx, const struct app_request *req, bool *waits);
     /* The client has left before the answer. */
     void (*forget)(void *ctx, handle_t asked);
@@ -81,7 +82,7 @@ struct guest_ops {
     bool (*has_pubsub)(const struct hosted_client *g);
     /* The gateway drains. Returns whether the pace of the client's socket lets it leave now, and then counts it. */
     bool (*take_turn)(struct hosted_client *g);
-    struct guest_channels (*channels)(const struct hosted_client *g);
+    struct app_channels (*channels)(const struct hosted_client *g);
     /* The last three serve the move to another worker (P-085). release() ends a client whose session can go on without
      * this worker, and then returns true. */
     bool (*release)(struct hosted_client *g);
@@ -105,22 +106,22 @@ struct app_admission {
 };
 
 /* Lets the client of a request in. Takes over a->client, which may have ended when this returns. */
-void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a);
+void app_clients_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a);
 /* Answers the client of a request. The buffers of res stay the caller's. It is harmless on a stale ticket. */
-void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res);
+void app_clients_respond(struct edge *ed, uint64_t ticket, const struct http_response *res);
 /* Counts the sender of a forwarded request as a client, whose long-polling session is on the node. Returns an open
  * transport with these ops, which the caller frees after transport_gone(). Returns NULL if a limit refuses the client,
- * or without memory. Takes over a->client in either case. The request still needs edge_respond(). */
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
-                                     const struct transport_ops *ops);
+ * or without memory. Takes over a->client in either case. The request still needs app_clients_respond(). */
+struct transport *app_clients_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
+                                            const struct transport_ops *ops);
 /* Routes the requests again that wait because of expects_node(), from the next turn of the loop on. */
-void edge_resume_delayed(struct edge *ed);
+void app_clients_resume(struct edge *ed);
 /* Tells whether the gateway stops, and waits for its clients to leave. */
 bool edge_is_draining(const struct edge *ed);
 /* Gives the socket of t another id, which may be empty. Returns BG_OK or BG_ENOMEM. */
 int edge_set_socket_id(struct transport *t, struct slice id) MUST_CHECK;
 /* The application has replied to all of the client's pushes, so that the client may be moved now (P-085). */
-void edge_app_answered(const struct transport *t);
+void app_clients_answered(const struct transport *t);
 /* Returns the process that stands for the client's socket. */
 handle_t edge_client_process(const struct transport *t);
 

@@ -236,7 +236,7 @@ static struct visitor *holder_of(struct hosting *w, uint64_t ticket)
     return v->asked != HANDLE_NONE && v->visit == ticket / VISITORS ? v : NULL;
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
+void app_clients_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
     struct hosting *w = container_of(ed, struct hosting, edge);
     struct visitor *v = holder_of(w, ticket);
@@ -249,7 +249,7 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
     let_in(w, v, a->client, a->id);
 }
 
-void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
+void app_clients_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
     struct hosting *w = container_of(ed, struct hosting, edge);
     struct visitor *v = holder_of(w, ticket);
@@ -262,8 +262,8 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
 }
 
 /* No client of this world polls. */
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
-                                     const struct transport_ops *ops)
+struct transport *app_clients_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
+                                            const struct transport_ops *ops)
 {
     (void)ticket;
     (void)a;
@@ -271,7 +271,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     sim_violation(container_of(ed, struct hosting, edge)->s, "a session of long polling has begun");
 }
 
-void edge_resume_delayed(struct edge *ed)
+void app_clients_resume(struct edge *ed)
 {
     (void)ed;
 }
@@ -293,12 +293,12 @@ int edge_set_socket_id(struct transport *t, struct slice id)
     return socket_id_set(t->socket, id);
 }
 
-void edge_app_answered(const struct transport *t)
+void app_clients_answered(const struct transport *t)
 {
     (void)t;
 }
 
-void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
+void edge_set_app_ops(struct edge *ed, const struct app_ops *ops)
 {
     ed->phoenix.guests = ops;
 }
@@ -318,7 +318,7 @@ bool edge_port_has_tls(const struct edge *ed, uint16_t port)
 /* A client keeps its serializer for the whole run, since the application looks it up there. */
 void visitor_come(struct hosting *w, struct visitor *v)
 {
-    const struct guest_ops *ops = w->edge.phoenix.guests;
+    const struct app_ops *ops = w->edge.phoenix.guests;
     const struct socket_config *config = NULL;
     uint32_t index = visitor_index(w, v);
     struct ip_address address = {.bytes = {[10] = 255, 255, 192, 0, 2, (uint8_t)(index % 3)}};

@@ -35,7 +35,7 @@ static struct rig {
     struct transports transports;
     struct application_settings settings;
     struct hosted *h;
-    const struct guest_ops *ops;
+    const struct app_ops *ops;
     struct buf arguments;
     call_done_fn *done;    /* set while a question waits */
     call_done_fn *started; /* set while the loading or the collector's start waits, beside that question */
@@ -187,7 +187,7 @@ static inline struct transport *rig_attach(struct rig_client *c, struct hosted_c
     return c->transport;
 }
 
-void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
+void app_clients_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
     static const struct transport_ops ops = {
         .name = "websocket", .flush = rig_flush, .close = rig_close, .tcp = rig_tcp, .close_with = rig_close_with};
@@ -199,8 +199,8 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
     (void)rig_attach(c, a->client, &ops);
 }
 
-struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
-                                     const struct transport_ops *ops)
+struct transport *app_clients_admit_session(struct edge *ed, uint64_t ticket, const struct app_admission *a,
+                                            const struct transport_ops *ops)
 {
     (void)ed, (void)ticket;
     if (!rig.session.transport)
@@ -209,7 +209,7 @@ struct transport *edge_admit_session(struct edge *ed, uint64_t ticket, const str
     return NULL;
 }
 
-void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
+void app_clients_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
     struct rig_client *c = &rig.clients[ticket - 1];
     (void)ed;
@@ -221,7 +221,7 @@ void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *
     buf_add_slice(&c->heard, buf_slice(&res->body));
 }
 
-void edge_resume_delayed(struct edge *ed)
+void app_clients_resume(struct edge *ed)
 {
     (void)ed;
     rig.resumed++;
@@ -245,12 +245,12 @@ int edge_set_socket_id(struct transport *t, struct slice id)
     return BG_OK;
 }
 
-void edge_app_answered(const struct transport *t)
+void app_clients_answered(const struct transport *t)
 {
     (void)t;
 }
 
-void edge_set_guests(struct edge *ed, const struct guest_ops *ops)
+void edge_set_app_ops(struct edge *ed, const struct app_ops *ops)
 {
     (void)ed;
     rig.ops = ops;

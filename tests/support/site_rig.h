@@ -64,7 +64,7 @@ static struct site {
     struct health *health;
     struct node_identity self;
     struct edge edge;
-    struct guest_ops guests;
+    struct app_ops app_ops;
     struct gateway gateway;
     struct hosted hosted;
     struct app app;
@@ -369,10 +369,10 @@ static inline void site_begin(void)
     s->pages = &site.pages;
     s->edge = &site.edge;
     site.config.applications_count = 1;
-    site.guests.show = client_show;
+    site.app_ops.show = client_show;
     site.gateway.o.metrics = &s->metrics;
     site.gateway.o.timers = &s->timers;
-    site.edge.phoenix = (struct phoenix){.metrics = &s->metrics, .guests = &site.guests};
+    site.edge.phoenix = (struct phoenix){.metrics = &s->metrics, .guests = &site.app_ops};
     site.edge.phoenix.processes = process_table_new(&site.self, NULL, &s->metrics, 1 << 20);
     site.health =
         health_new(&(struct health_options){&s->timers, &s->metrics, &site.findings, 1, 0, run_checks, s, NULL});

@@ -492,7 +492,7 @@ static int take_param_roles(struct inquiry *q, const char *param)
  * BG_EINVAL: refusal says what is wrong. */
 static int try_method(struct inquiry *q, const struct auth_method *method)
 {
-    if (method->type == AUTH_NONE || method->type == AUTH_APPLICATION) /* The latter's user comes in edge_admit(). */
+    if (method->type == AUTH_NONE || method->type == AUTH_APPLICATION) /* The latter's user comes in app_clients_admit(). */
         return BG_OK;
     if (method->type == AUTH_REMOTE)
         return take_remote(q, method);

@@ -63,8 +63,8 @@ static uint32_t count_twins(const struct phoenix_socket *s)
 static struct handover_facts facts_of(const struct phoenix_socket *s)
 {
     const struct handover *h = handover_of(s);
-    const struct hosted_client *guest = client_guest(s);
-    const struct guest_channels channels = guest ? s->px->guests->channels(guest) : (struct guest_channels){0};
+    const struct hosted_client *hosted = client_guest(s);
+    const struct app_channels channels = hosted ? s->px->guests->channels(hosted) : (struct app_channels){0};
     return (struct handover_facts){
         .state = s->handover_state,
         .now_us = s->px->timers->now_us,
@@ -79,11 +79,11 @@ static struct handover_facts facts_of(const struct phoenix_socket *s)
         .has_unsent_calls = any_channel(s, gateway_owes_run),
         .has_stream = any_channel(s, gateway_has_stream),
         .has_refused = any_channel(s, has_refused),
-        .has_application = guest != NULL,
+        .has_application = hosted != NULL,
         .has_live_views = channels.has_live_views,
         .has_application_channels = channels.has_others,
         .ends_with_endpoint = channels.end_with_endpoint,
-        .awaits_reply = guest && s->px->guests->awaits_reply(guest),
+        .awaits_reply = hosted && s->px->guests->awaits_reply(hosted),
         .is_application_told = h && h->is_application_told,
     };
 }
@@ -173,9 +173,9 @@ static void tell_application(struct handover *h)
 
 static void end_application(struct phoenix_socket *s)
 {
-    struct hosted_client *guest = client_guest(s);
+    struct hosted_client *hosted = client_guest(s);
     s->extra->guest = NULL;
-    s->px->guests->end(guest);
+    s->px->guests->end(hosted);
     transport_pause(s->transport, false);
 }
 

@@ -30,7 +30,7 @@ struct challenge {
     char token[TOKEN_MAX + 1];
 };
 
-struct acme {
+struct acme_webroot {
     uv_loop_t *loop;
     const char *webroot;
     const char *hint; /* for the log line of a challenge that cannot be read */
@@ -48,7 +48,7 @@ struct acme {
 
 static void read_file(uv_work_t *work)
 {
-    struct acme *a = container_of(work, struct acme, work);
+    struct acme_webroot *a = container_of(work, struct acme_webroot, work);
     struct stat st;
     int fd = open(a->path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
@@ -64,11 +64,11 @@ static void read_file(uv_work_t *work)
     close(fd);
 }
 
-static void read_next(struct acme *a);
+static void read_next(struct acme_webroot *a);
 
 static void on_read(uv_work_t *work, int status)
 {
-    struct acme *a = container_of(work, struct acme, work);
+    struct acme_webroot *a = container_of(work, struct acme_webroot, work);
     struct http_response res = {.status = 404, .cache_control = "no-store"};
     (void)status; /* Nobody cancels the job. */
     if (a->state == ACME_CLOSING) {
@@ -93,7 +93,7 @@ static void on_read(uv_work_t *work, int status)
     read_next(a);
 }
 
-static void read_next(struct acme *a)
+static void read_next(struct acme_webroot *a)
 {
     if (a->state != ACME_IDLE || list_empty(&a->waiting))
         return;
@@ -125,7 +125,7 @@ static bool is_challenge(void *ctx, const struct http_head *h)
 }
 
 /* Returns false if there is no room. */
-static bool enqueue(struct acme *a, struct http_server *server, struct slice token)
+static bool enqueue(struct acme_webroot *a, struct http_server *server, struct slice token)
 {
     struct challenge *c = a->count < WAITING_MAX ? calloc(1, sizeof(*c)) : NULL;
     if (!c || (c->exchange = http_exchange_open(server, NULL, NULL, 0)) == HANDLE_NONE) {
@@ -156,9 +156,9 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     return ROUTE_ANSWERED;
 }
 
-struct acme *acme_new(uv_loop_t *loop, const char *webroot, bool is_own, struct http_routes *routes)
+struct acme_webroot *acme_webroot_new(uv_loop_t *loop, const char *webroot, bool is_own, struct http_routes *routes)
 {
-    struct acme *a = calloc(1, sizeof(*a));
+    struct acme_webroot *a = calloc(1, sizeof(*a));
     if (!a)
         return NULL;
     a->loop = loop;
@@ -170,7 +170,7 @@ struct acme *acme_new(uv_loop_t *loop, const char *webroot, bool is_own, struct 
     return a;
 }
 
-void acme_free(struct acme *a)
+void acme_webroot_free(struct acme_webroot *a)
 {
     if (!a)
         return;

@@ -128,7 +128,7 @@ void gateway_node_is_silent(struct gateway *gw, struct slice node)
 {
     struct failure f = {.what = "a live result leaves its node", .words = "the node has sent nothing for 5 s"};
     const struct request *r;
-    silence_note(gw);
+    node_sort_note_silence(gw);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
         if (!silence_evicts(r, node))
             continue;

@@ -14,7 +14,7 @@ struct hosted_path;
 /* The sockets that clients can reach. */
 struct socket_paths {
     const struct edge_options *options;
-    const struct guest_ops *app_ops; /* NULL if no application is hosted; see app_clients.h */
+    const struct app_ops *app_ops; /* NULL if no application is hosted; see app_clients.h */
 };
 
 /* The verdict of an Origin function. ORIGIN_UNDECIDED is a refusal because no service has answered. */

@@ -50,7 +50,7 @@ struct handover_facts {
     bool has_application;
     bool has_live_views;
     bool has_application_channels; /* other than LiveViews, whose clients buffer nothing after the notice */
-    bool ends_with_endpoint;       /* guest_channels.end_with_endpoint */
+    bool ends_with_endpoint;       /* app_channels.end_with_endpoint */
     bool awaits_reply;             /* from the application */
     bool is_application_told;      /* whether the application's channels have had the notice */
 };

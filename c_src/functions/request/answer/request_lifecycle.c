@@ -170,7 +170,7 @@ static void end_for_client(struct request *r)
     if (r->node_wait.queue || r->node_wait.races_in)
         node_wait_note_end(r);
     if (r->order != ORDER_NONE)
-        order_leave(r);
+        channel_order_leave(r);
     if (request_has_stream(r)) {
         gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
         timer_disarm(gw->o.timers, &r->stream.timeout);
@@ -245,7 +245,7 @@ void request_finish(struct request *r)
         release(r);
     }
     if (line)
-        line_request_ended(gw, line);
+        channel_order_request_ended(gw, line);
     share_queue_run(gw); /* This may start other requests, so it comes after this one has been cleaned up. */
 }
 

@@ -18,7 +18,7 @@ struct keyed_log {
 };
 
 /* What the order of nodes remembers between requests. */
-struct ordering_notes {
+struct node_sort_notes {
     struct keyed_log keyed;
     uint64_t silence_until_us; /* until this time, calls check whether a node has stopped responding */
 };
@@ -36,30 +36,30 @@ static bool silence_should_avoid_node(const struct request *r, struct slice node
     return !r->route.key.keeps_state && call_node_state(&r->gw->o.call, node).is_silent;
 }
 
-enum node_rank silence_node_rank(const struct request *r, struct slice node)
+enum node_rank node_sort_rank(const struct request *r, struct slice node)
 {
     const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
-    const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->ordering->silence_until_us;
+    const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->node_sort->silence_until_us;
     if (may_be_silent && silence_should_avoid_node(r, node))
         return NODE_RANK_AVOIDED;
     return route_rank(&r->route, &r->gw->o.call, node, rank);
 }
 
-void silence_note(struct gateway *gw)
+void node_sort_note_silence(struct gateway *gw)
 {
-    gw->ordering->silence_until_us = gw->o.timers->now_us + REPORT_LASTS_US;
+    gw->node_sort->silence_until_us = gw->o.timers->now_us + REPORT_LASTS_US;
 }
 
 /* ---- pinned calls ---- */
 
-void pin_to_asked_node(struct request *r)
+void node_sort_pin(struct request *r)
 {
     const bool has_asked_candidate = r->hook.asked > 0 && r->hook.asked <= r->route.count;
     if (has_asked_candidate && !r->route.key.keeps_state)
         route_pin(&r->route, r->hook.asked - 1u);
 }
 
-bool pin_holds(const struct request *r)
+bool node_sort_is_pinned(const struct request *r)
 {
     if (!r->route.is_pinned)
         return false;
@@ -124,7 +124,7 @@ static const struct offer_service *service_with_lead(const struct request *r)
     return s && (has_one_node || s->is_mixed) ? s : NULL;
 }
 
-bool keyed_awaits_lead(const struct request *r)
+bool node_sort_awaits_lead(const struct request *r)
 {
     struct unknown_nodes *u = &r->gw->routing->unknown;
     unknown_nodes_read_reports(u);
@@ -154,7 +154,7 @@ static void keyed_look_for_nodes(const struct request *r, const struct fun_confi
 static void look_for_other_gateway(struct gateway *gw)
 {
     struct slice other = gw->o.other_gateway ? gw->o.other_gateway(gw->o.service_ctx) : SLICE_NONE;
-    gw->ordering->keyed.next_look_us = other.len ? UINT64_MAX : gw->o.timers->now_us + PEERS_LOOK_US;
+    gw->node_sort->keyed.next_look_us = other.len ? UINT64_MAX : gw->o.timers->now_us + PEERS_LOOK_US;
     if (other.len)
         log_warning("request", "another gateway may give a sticky value another node", "gateway=%s hint=\"%s\"",
                     log_text(other), "set requests.max_sticky to 0 on all gateways, which then choose alike");
@@ -180,21 +180,21 @@ static bool set_passed_over(struct keyed_log *k, const struct fun_config *fc, st
     return true;
 }
 
-void keyed_note_sent(const struct request *r)
+void node_sort_note_sent(const struct request *r)
 {
     struct gateway *gw = r->gw;
     uint32_t count = 0;
     struct slice home = request_nodes(r, &count)[r->route.home];
     bool is_stand_in = r->route.candidate[r->route.next - 1] != r->route.home;
     bool has_records = r->route.key.mode == CHOOSE_STICKY && gw->o.set.max_sticky > 0;
-    if (has_records && gw->o.timers->now_us >= gw->ordering->keyed.next_look_us)
+    if (has_records && gw->o.timers->now_us >= gw->node_sort->keyed.next_look_us)
         look_for_other_gateway(gw);
     if (is_stand_in)
         metric_inc(gw->o.metrics, METRIC_CALLS_STAND_IN);
     if (is_stand_in && gw->o.dials)
         gw->o.dials->hasten(gw->o.service_ctx, home);
-    bool has_changed = (is_stand_in || gw->ordering->keyed.count > 0) &&
-                       set_passed_over(&gw->ordering->keyed, r->fc, home, is_stand_in);
+    bool has_changed = (is_stand_in || gw->node_sort->keyed.count > 0) &&
+                       set_passed_over(&gw->node_sort->keyed, r->fc, home, is_stand_in);
     if (has_changed && is_stand_in)
         log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in",
                     "service=%s node=%s stand_in=%s hint=\"%s\"", log_text(r->fc->service), log_text(home),
@@ -207,16 +207,16 @@ void keyed_note_sent(const struct request *r)
 
 /* ---- sorting ---- */
 
-/* The state of one call of ordering_apply(). */
+/* The state of one call of node_sort_apply(). */
 struct sorter {
     struct request *r;
-    const struct ordering *o;
+    const struct node_sort *o;
     unsigned lowest; /* the lowest cost among the nodes; a first choice must not exceed it */
     /* Whether the call has a key, and a node that has not been heard from may be better than the known ones. */
     bool has_unknown;
 };
 
-void ordering_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args)
+void node_sort_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args)
 {
     struct node_key key = {.mode = fc->choose_node_mode};
     if (key.mode != CHOOSE_RANDOM && key.mode != CHOOSE_ROUND_ROBIN) {
@@ -236,7 +236,7 @@ void ordering_read_key(struct request *r, const struct asked *a, struct fun_conf
 
 static unsigned cost_of(const struct sorter *s, struct slice node)
 {
-    return s->o->cost ? s->o->cost(s->o->ctx, node) : silence_node_rank(s->r, node);
+    return s->o->cost ? s->o->cost(s->o->ctx, node) : node_sort_rank(s->r, node);
 }
 
 /* Returns whether the node is among the best. While an unknown node may still turn up, a node that is down never is,
@@ -296,7 +296,7 @@ static bool awaits_unlisted_node(struct sorter *s)
     return awaits;
 }
 
-enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
+enum choice_doubt node_sort_apply(struct request *r, const struct node_sort *o)
 {
     struct sorter s = {.r = r, .o = o};
     uint16_t order[CANDIDATES_MAX] = {0};
@@ -402,7 +402,7 @@ static bool may_call(const struct refresh *f, struct slice node)
 static unsigned cost_after_wait(void *refresh, struct slice node)
 {
     const struct refresh *f = refresh;
-    enum node_rank rank = silence_node_rank(f->r, node);
+    enum node_rank rank = node_sort_rank(f->r, node);
     return may_call(f, node) ? rank : COST_BARRED;
 }
 
@@ -428,8 +428,8 @@ static bool order_anew(struct request *r)
     for (uint32_t i = 0; i < f.former_count; i++)
         f.former[i] = call_node_name(r, i);
     bool has_present_nodes = f.may_add_nodes && take_present_nodes(r);
-    const struct ordering o = {r->fc, cost_after_wait, &f, NODE_RANK_AVOIDED, .is_partial = !has_present_nodes};
-    bool is_decided = ordering_apply(r, &o) != CHOICE_AWAITS_NODE;
+    const struct node_sort o = {r->fc, cost_after_wait, &f, NODE_RANK_AVOIDED, .is_partial = !has_present_nodes};
+    bool is_decided = node_sort_apply(r, &o) != CHOICE_AWAITS_NODE;
     if (!is_decided)
         route_move(&r->route, &former);
     else if (!f.may_add_nodes || choice_is_in_doubt(r))
@@ -438,15 +438,15 @@ static bool order_anew(struct request *r)
     return is_decided;
 }
 
-bool choice_refresh(struct request *r)
+bool node_sort_refresh(struct request *r)
 {
     const struct node_key *key = &r->route.key;
     bool is_retry = r->tries.may_have_run || (r->tries.round > 0 && !key->keeps_state);
     /* The mode differs if a hook or another release has replaced the FunConfig. */
     bool has_other_mode = key->mode != r->fc->choose_node_mode;
-    if (!r->tries.may_have_run && keyed_awaits_lead(r))
+    if (!r->tries.may_have_run && node_sort_awaits_lead(r))
         return false;
-    if (pin_holds(r))
+    if (node_sort_is_pinned(r))
         return true;
     if (!is_retry && !has_other_mode && !r->balancing.is_probe)
         return order_anew(r);
@@ -454,13 +454,13 @@ bool choice_refresh(struct request *r)
     return true;
 }
 
-bool ordering_init(struct gateway *gw)
+bool node_sort_init(struct gateway *gw)
 {
-    gw->ordering = calloc(1, sizeof(*gw->ordering));
-    return gw->ordering != NULL;
+    gw->node_sort = calloc(1, sizeof(*gw->node_sort));
+    return gw->node_sort != NULL;
 }
 
-void ordering_fini(struct gateway *gw)
+void node_sort_fini(struct gateway *gw)
 {
-    free(gw->ordering);
+    free(gw->node_sort);
 }

@@ -2,18 +2,18 @@
  * node_sort.h: sorts a request's nodes by preference (E-170). The nodes may change while a call waits, so they
  * are sorted again just before it is sent. A key, a pin and a node's silence bend that order.
  */
-#ifndef BEAMGATE_REQUEST_ORDERING_H
-#define BEAMGATE_REQUEST_ORDERING_H
+#ifndef BEAMGATE_NODE_SORT_H
+#define BEAMGATE_NODE_SORT_H
 
 #include "../record/request_record.h"
 
 /* Returns the cost of a node, which is lower for a better one. The function's choose_node_mode picks among the nodes
  * with the lowest cost. */
-typedef unsigned ordering_cost_fn(void *ctx, struct slice node);
+typedef unsigned node_sort_cost_fn(void *ctx, struct slice node);
 
-struct ordering {
-    struct fun_config *fc;  /* the FunConfig whose choose_node_mode applies */
-    ordering_cost_fn *cost; /* NULL: a node's cost is its rank */
+struct node_sort {
+    struct fun_config *fc;   /* the FunConfig whose choose_node_mode applies */
+    node_sort_cost_fn *cost; /* NULL: a node's cost is its rank */
     void *ctx;
     unsigned highest; /* A node with a higher cost than this is never a first choice. */
     bool is_partial;  /* whether some nodes of the service lack the function */
@@ -21,14 +21,14 @@ struct ordering {
 
 /* Reads from the request and `args` the value by which the FunConfig's mode picks a node, such as a hash key, and
  * stores it in request.route. */
-void ordering_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args);
-/* Sorts the request's nodes into route.candidate, after ordering_read_key(). Returns CHOICE_SURE, or the reason why the
- * first candidate may be the wrong node. */
-enum choice_doubt ordering_apply(struct request *r, const struct ordering *o);
+void node_sort_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args);
+/* Sorts the request's nodes into route.candidate, after node_sort_read_key(). Returns CHOICE_SURE, or the reason why
+ * the first candidate may be the wrong node. */
+enum choice_doubt node_sort_apply(struct request *r, const struct node_sort *o);
 
 /* Returns whether the request has waited for anything since its nodes were sorted, so that the order may be
  * outdated. */
-static inline bool choice_is_stale(const struct request *r)
+static inline bool node_sort_is_stale(const struct request *r)
 {
     return r->wait.count != r->route.ordered_at_wait;
 }
@@ -36,7 +36,7 @@ static inline bool choice_is_stale(const struct request *r)
 /* Sorts the request's nodes again. It reuses the stored key or random number, so the payload is not needed. Returns
  * false if the call has a key, and must first wait for an unknown node. A retry keeps its nodes, and only moves the
  * ready ones to the front. A pinned call keeps its order too. */
-bool choice_refresh(struct request *r) MUST_CHECK;
+bool node_sort_refresh(struct request *r) MUST_CHECK;
 
 /* ---- keyed calls ---- */
 
@@ -49,11 +49,11 @@ bool choice_refresh(struct request *r) MUST_CHECK;
 /* Returns whether the call must wait because an unknown node may turn out to be the right one: the single node of a
  * `nodes: [node()]` function, or a node of the release that holds the keys' state. Starts to connect to the service's
  * nodes that have not been heard from. */
-bool keyed_awaits_lead(const struct request *r);
+bool node_sort_awaits_lead(const struct request *r);
 
 /* Call this after a keyed call was sent. If it went to a substitute and not to the key's own node (route.home), logs
  * that and tries sooner to reconnect to that node. */
-void keyed_note_sent(const struct request *r);
+void node_sort_note_sent(const struct request *r);
 
 /* ---- pinned calls ---- */
 
@@ -64,10 +64,10 @@ void keyed_note_sent(const struct request *r);
 
 /* Pins the request to the candidate node whose hook or callback has just answered. Does nothing if the hook ran on a
  * node that is no candidate, or if a key decides the node. */
-void pin_to_asked_node(struct request *r);
+void node_sort_pin(struct request *r);
 /* Returns whether the call must go to its first candidate, which has run its hook or callback. The pin does not hold
  * for a retry or a keyed call, or once that node has become unusable. */
-bool pin_holds(const struct request *r);
+bool node_sort_is_pinned(const struct request *r);
 
 /* ---- silent nodes ---- */
 
@@ -78,14 +78,14 @@ bool pin_holds(const struct request *r);
  */
 
 /* Records that some node is silent now, so that calls check their nodes for silence for the next moments. */
-void silence_note(struct gateway *gw);
+void node_sort_note_silence(struct gateway *gw);
 
 /* Returns the node's rank for this request, in which a silent node counts as avoided. Like call_node_rank(), it starts
  * to connect to a node that is not connected. Must not be called between call_ops.begin and commit. */
-enum node_rank silence_node_rank(const struct request *r, struct slice node);
+enum node_rank node_sort_rank(const struct request *r, struct slice node);
 
-/* These create and free gateway.ordering. */
-bool ordering_init(struct gateway *gw) MUST_CHECK;
-void ordering_fini(struct gateway *gw);
+/* These create and free gateway.node_sort. */
+bool node_sort_init(struct gateway *gw) MUST_CHECK;
+void node_sort_fini(struct gateway *gw);
 
 #endif

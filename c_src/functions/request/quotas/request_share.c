@@ -223,7 +223,7 @@ void share_enter(struct request *r)
 {
     if (list_linked(&r->in_channel))
         return;
-    list_append(order_place_of(r), &r->in_channel);
+    list_append(channel_order_place(r), &r->in_channel);
     count_in_flight(r, 1);
     asker_take(r->asker, &r->gw->shares->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] - 1);

@@ -45,7 +45,7 @@ struct gateway {
     const struct native_ops *native;      /* nodes/request_native.c; NULL: no function runs in the gateway itself */
     struct routing *routing;              /* nodes/nodes_internal.h */
     struct node_waits *node_waits;        /* nodes/node_wait_internal.h */
-    struct ordering_notes *ordering;      /* nodes/node_sort.c */
+    struct node_sort_notes *node_sort;    /* nodes/node_sort.c */
     struct specs *specs;                  /* checks/request_spec.c */
     struct after_hooks *after_hooks;      /* answer/request_after.c */
     struct backlogs *backlogs;            /* answer/request_backlog.c */
