@@ -231,7 +231,7 @@ static void world_make(struct world *w, uint32_t functions, bool limits)
     o.limiter = w->limiter = limits ? limiter_new() : NULL;
     o.limits = &quota_limits;
     o.call = (struct call_ops){w, node_up, call_begin, call_begin, call_commit, call_abort, call_cancel, call_nodes,
-                               NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
+                               NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
     o.client = (struct client_ops){
         .ctx = w, .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply};
     assert_always(w->db);

@@ -649,7 +649,7 @@ static void world_up(void)
     o.timers = &world.timers;
     o.metrics = &metrics;
     o.call = (struct call_ops){NULL, node_up, call_begin, call_begin, call_commit, call_abort, call_cancel, call_nodes,
-                               NULL, NULL, call_load, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
+                               NULL, NULL, call_load, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL};
     o.client = (struct client_ops){
         .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply,
         .push_form = push_form, .push_packed = push_packed};
