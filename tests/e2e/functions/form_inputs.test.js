@@ -1,4 +1,4 @@
-// A form sends its inputs as they are, and gets what a controller would answer (F-202, E-205).
+// A form sends its inputs as they are, and gets what a controller would answer (F-202, F-8120, E-205).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
@@ -28,7 +28,21 @@ it("takes a blank date, time, decimal, UUID or word for null, at any depth, and 
   assert.deepEqual((await call("create", { attrs })).json, got);
 });
 
-it("does so for whole arguments, and shows a permission callback the same", async () => {
+it("leaves a blank input to the changeset, which knows the field's default, if the type has <<>>", async () => {
+  const attrs = { amount: "", category: "", days: "" };
+  assert.deepEqual((await call("update", { attrs, id: "" })).json, [attrs, ""]);
+  const { json } = await call("update", { attrs: { days: 31 } });
+  assert.equal(json.issues[0].message, "must be less than or equal to %{number}");
+  assert.match(json.message, /expected integer from 1 up to 30 or null$/);
+  assert.match((await ctl(gateway, "types")).out, /"category"\?: "food" \| "travel" \| null; "days"\?: number \| null/);
+});
+
+it("takes no blank input for null under an optional key, where null clears a field", async () => {
+  assert.deepEqual(issuesOf(await call("update", { attrs: { spent_on: "" } })), { "attrs.spent_on": "is invalid" });
+  assert.deepEqual((await call("update", { attrs: { spent_on: null } })).json, [{ spent_on: null }, null]);
+});
+
+it("takes a blank input for null in a whole argument too, and shows a permission callback the same", async () => {
   for (const name of ["search", "audit"])
     assert.deepEqual((await call(name, { id: "", since: "", until: "", day: "" })).json, [null, null, null, null]);
   assert.equal((await call("audit", { id: ID, since: "", until: "", day: "" })).status, 403);

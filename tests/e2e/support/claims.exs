@@ -14,6 +14,17 @@ defmodule Claims do
   @expose allow: :any_authenticated
   def create(attrs), do: attrs
 
+  @type changes :: %{
+          optional(:amount) => Decimal.t() | <<>> | nil,
+          optional(:category) => :food | :travel | <<>> | nil,
+          optional(:days) => 1..30 | <<>> | nil,
+          optional(:spent_on) => Date.t() | nil
+        }
+
+  @spec update(changes, Ecto.UUID.t() | <<>> | nil) :: list
+  @expose allow: :any_authenticated
+  def update(attrs, id), do: [attrs, id]
+
   @spec search(Ecto.UUID.t() | nil, DateTime.t() | nil, NaiveDateTime.t() | nil, Date.t() | nil) :: list
   @expose allow: :any_authenticated
   def search(id, since, until, day), do: [id, since, until, day]

@@ -16,6 +16,13 @@ defmodule Shop.NotesTest do
     assert {:error, %{code: "invalid_argument"}} = call("notes", "get", %{id: 10 ** 19}, user: 1)
   end
 
+  test "F-7300: a blank input stores the field's default, as in a controller, and null clears the field" do
+    %{id: id} = note_fixture(user_scope_fixture())
+
+    for {sent, stored} <- [{"done", "done"}, {"", "draft"}, {nil, nil}],
+        do: assert({:ok, %{"state" => ^stored}} = call("notes", "update", %{id: id, attrs: %{state: sent}}, user: 1))
+  end
+
   test "F-5605: list and get are live" do
     assert Enum.take(stream("notes", "list:changes", %{}, user: 1), 1) == [ok: true]
     assert Enum.take(stream("notes", "get:changes", %{id: note_fixture(user_scope_fixture()).id}, user: 1), 1) == [ok: true]

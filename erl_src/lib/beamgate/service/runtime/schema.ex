@@ -15,7 +15,7 @@ defmodule Beamgate.Service.Runtime.Schema do
   @doc "Returns the schema of a rule."
   @spec of(Cast.rule(), reader()) :: map()
   def of(rule, reader) do
-    rules = Cast.alternatives(rule)
+    rules = rule |> Cast.without_blank() |> Cast.alternatives()
     {nulls, others} = Enum.split_with(rules, &(&1 == {:atom, nil, nil}))
     literals = others |> Enum.reject(&covered?(&1, rules)) |> Enum.group_by(&literal_type(&1, reader))
     {open, literals} = Map.pop(literals, nil, [])

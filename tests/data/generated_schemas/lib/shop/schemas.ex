@@ -47,6 +47,7 @@ defmodule Shop.Notes.Note do
   use Shop.Schema,
     source: "notes",
     redact: [:pin],
+    defaults: [state: :draft],
     fields: [
       title: :string,
       state: {:parameterized, {Ecto.Enum, %{mappings: [draft: "draft", done: "done"]}}},
