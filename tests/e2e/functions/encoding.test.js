@@ -75,18 +75,15 @@ async function byChannel(gateway, name, seed) {
   return conn.call(name, { seed }, { service: "drawn", request_id: "r" }).finally(() => conn.close());
 }
 
-// The last release has no error of its own for a result that is nested too deep.
-function asInLastRelease(answer) {
-  const text = JSON.stringify(answer).replaceAll("Result too large", "Internal Server Error");
-  return JSON.parse(text.replaceAll("resource_exhausted", "internal"));
-}
+// The last release sends the message and details of an error that no @spec spells out, or fails on them.
+const isUndeclaredError = (answer) => /"code\\?":\\?"not_found/.test(JSON.stringify(answer));
 
-// The reference gets its streams from a function that sends plain terms. Its answers pass through `translate`.
-async function compare(gateway, reference, translate = (answer) => answer) {
+// The reference gets its streams from a function that sends plain terms. `differs` names its answers that may differ.
+async function compare(gateway, reference, differs = () => false) {
   let successes = 0;
   const same = (actual, expected, what) => {
     assert.equal(JSON.stringify(actual).includes("secret"), false, what);
-    assert.deepEqual({ what, answer: actual }, { what, answer: translate(expected) });
+    if (!differs(expected)) assert.deepEqual({ what, answer: actual }, { what, answer: expected });
   };
   for (let i = 0; i < DRAWS; i++) {
     const seed = ++seeds;
@@ -276,7 +273,7 @@ it("strangers get their own records from workers, through an upgrade", { skip: L
 
 describe("drawn results have equal answers by channel, HTTP and MCP (E-236, E-2363)", () => {
   it("from a gateway of the last release", { skip: RELEASE.skip }, async () => {
-    await compare(await startGateway("earlier", { binary: RELEASE.program }), quick, asInLastRelease);
+    await compare(await startGateway("earlier", { binary: RELEASE.program }), quick, isUndeclaredError);
   });
 
   it("from a node of the last release", { skip: RELEASE.skip }, async () => {

@@ -49,10 +49,10 @@ defmodule BuildCacheTest do
   defp project(dir, name, word \\ "red") do
     project = "#{dir}/#{name} [1]"
 
-    for file <- ~w(Makefile rel/requirements.sh),
+    for file <- ~w(Makefile rel/requirements.sh rel/client/join.awk include/system/embed.h),
         do: write("#{project}/dep/#{file}", File.read!("#{System.fetch_env!("CHECKOUT")}/#{file}"))
 
-    for file <- ~w(rel/release.mk erl_src/embed_node_code.erl erl_src/node/a.erl c_src/edge/console.js),
+    for file <- ~w(rel/release.mk erl_src/embed_node_code.erl erl_src/node/a.erl rel/client/index.ts),
         do: write("#{project}/dep/#{file}", "")
 
     main = ~s[#include <stdio.h>\n#include "word.h"\nint main(void) { return puts(WORD) < 0; }\n]
