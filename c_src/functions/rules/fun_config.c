@@ -64,6 +64,7 @@ static const char result_encoder[] = "result_encoder";
 static const char expose_mark[] = "beamgate_expose";
 static const char read_only_mark[] = "beamgate_read_only";
 static const char precheck_mark[] = "beamgate_precheck";
+static const char guard_code_mark[] = "beamgate_guard_code"; /* It only tells releases apart (F-2071). */
 static const char struct_name[] = "Elixir.PhoenixGenApi.Structs.FunConfig";
 enum { DEFAULT_TIMEOUT_MS = 5000, UNKNOWN_KEYS_MAX = 64 };
 
@@ -154,7 +155,8 @@ static bool names_function(struct slice value)
 static bool is_optional_key(struct slice name)
 {
     return slice_is(name, result_encoder) || slice_is(name, expose_mark) || slice_is(name, TWIN_MARK) ||
-           slice_is(name, SCOPE_CHECK_MARK) || slice_is(name, read_only_mark) || slice_is(name, precheck_mark);
+           slice_is(name, SCOPE_CHECK_MARK) || slice_is(name, read_only_mark) || slice_is(name, precheck_mark) ||
+           slice_is(name, guard_code_mark);
 }
 
 /* A field that is set and not known is told of, since it may be there to hide something (F-020). */

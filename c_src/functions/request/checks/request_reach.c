@@ -9,7 +9,7 @@
 
 /* From worst to best. */
 enum reach {
-    REACH_AWAY, /* The node is not connected. */
+    REACH_AWAY, /* The node is not connected, or it stops. */
     REACH_LACKS,
     REACH_PENDING,
     REACH_POSSIBLE /* The node has the function, or does not tell. */
@@ -41,16 +41,32 @@ static enum reach reach_on_route(const struct request *r, const struct mfa *mfa,
     return best;
 }
 
-static enum reach reach_of(const struct request *r, const struct mfa *mfa, uint32_t own)
+/* `home` is the node that runs the function in place of the call's node, or empty. */
+static enum reach reach_of(const struct request *r, struct slice home, const struct mfa *mfa, uint32_t own)
 {
-    const enum reach reach = code_node_for(r->gw, mfa, own).len ? REACH_POSSIBLE : reach_on_route(r, mfa, own);
+    const struct call_ops *call = &r->gw->o.call;
+    if (home.len)
+        return call->node_closed && call->node_closed(call->ctx, home) ? REACH_AWAY : reach_on(r, home, mfa, own);
+    const enum reach reach = reach_on_route(r, mfa, own);
     if (reach == REACH_AWAY) /* A call without nodes is refused anyway, and with the better reason. */
         return node_wait_has_coming_node(r) ? REACH_PENDING : REACH_POSSIBLE;
     return reach == REACH_LACKS && has_code_nodes(r->gw) && code_nodes_pending(r->gw, r->fc) ? REACH_PENDING : reach;
 }
 
-static enum step decide(struct request *r, enum reach reach, struct failure *f, struct failure refusal)
+enum step reach_await_boot(struct request *r, struct slice node, struct failure *f)
 {
+    const enum clearance clearance = node.len ? node_wait_for_short_boot(r, node) : CLEARANCE_GIVEN;
+    if (clearance == CLEARANCE_REFUSED)
+        return step_failed(f, node_wait_backlog_first);
+    return clearance == CLEARANCE_WAITS ? STEP_AGAIN : STEP_NEXT;
+}
+
+static enum step decide(struct request *r, struct slice home, uint32_t own, struct failure *f, struct failure refusal)
+{
+    const enum step step = reach_await_boot(r, home, f);
+    if (step != STEP_NEXT)
+        return step;
+    const enum reach reach = reach_of(r, home, refusal.hook, own);
     if (reach == REACH_PENDING)
         return node_wait_for_news(r, AWAITS_LINK) ? STEP_AGAIN : STEP_NEXT;
     refusal.ending = ENDING_REFUSED;
@@ -62,10 +78,9 @@ static enum step decide(struct request *r, enum reach reach, struct failure *f, 
 enum step reach_after_hook(struct request *r, struct failure *f)
 {
     const struct mfa *hook = &r->fc->after_execute;
-    const struct slice home = r->gw->o.hook_node;
     if (!hook->present || r->fc->response_type != RESPONSE_SYNC || r->progress.is_acknowledged)
         return STEP_NEXT;
-    return decide(r, home.len ? reach_on(r, home, hook, 3) : reach_of(r, hook, 3), f,
+    return decide(r, hook_home(r, hook, 3), 3, f,
                   (struct failure){.what = "a call is refused, since its after_execute cannot run", .hook = hook});
 }
 
@@ -74,6 +89,6 @@ enum step reach_encoder(struct request *r, struct failure *f)
     const struct mfa *encoder = &r->fc->result_encoder;
     if (!encoder->present || r->fc->response_type == RESPONSE_NONE || r->progress.is_acknowledged)
         return STEP_NEXT;
-    return decide(r, reach_of(r, encoder, 1), f,
+    return decide(r, code_node_for(r->gw, encoder, 1), 1, f,
                   (struct failure){.what = "a call is refused, since its result_encoder cannot run", .hook = encoder});
 }

@@ -34,6 +34,11 @@ const ERRORS = [
   '{:error, %{"errors" => [secret]}}',
   "{:error, secret}",
 ];
+const SPELLED_ERRORS = [
+  "{:error, {:forbidden, secret, %{owner: secret}}}",
+  "{:error, {:owned, secret, %{owner: secret}}}",
+  "{:error, %{owner: [secret]}}",
+];
 const VAGUE_SPECS = ["term", "{atom, String.t()}", "{:conflict, map} | :sold_out", "{:conflict, %{id: integer}}"];
 const CRASHES = [
   "raise(secret)",
@@ -94,8 +99,8 @@ const MEANS = {
   "an after hook that rewords an error": {
     calls: HOOKED,
     draw: (r, style) => ({
-      value: `if(user == "eve" or :rand.uniform(2) == 1, do: {:error, {:forbidden, secret}}, else: %{shown: shown})`,
-      error: "{:forbidden, String.t()}",
+      value: `if(user == "eve" or :rand.uniform(2) == 1, do: ${anyOf(SPELLED_ERRORS)}, else: %{shown: shown})`,
+      error: "{:forbidden | :owned, String.t(), %{owner: String.t()}} | %{owner: [String.t()]}",
       options: [`after_execute: ${hook(hookModule(r, style), "mask", ":sound")}`],
     }),
   },
@@ -124,6 +129,14 @@ const MEANS = {
     draw: () => {
       const allow = "{:callback, {Vault.Policy, :allowed?, []}}";
       return onlyAda({ allow, before: { allow } });
+    },
+  },
+  "a function that the before hook calls": {
+    styles: EXPOSED,
+    isNew: true,
+    draw: () => {
+      const options = ["before_execute: {Vault.Policy, :before}"];
+      return onlyAda({ options, before: { options } });
     },
   },
 };
@@ -227,7 +240,10 @@ defdelegate mask(request, config, response, how), to: Vault
 end`;
 
 const policyModules = (admitted) => `defmodule Vault.Rule, do: def(admits?(user), do: user in ~w(${admitted}))
-defmodule Vault.Policy, do: def(allowed?(request), do: Vault.Rule.admits?(request.user_id))`;
+defmodule Vault.Policy do
+def allowed?(request), do: Vault.Rule.admits?(request.user_id)
+def before(request, config), do: if(allowed?(request), do: {:ok, request, config}, else: {:error, :refused})
+end`;
 
 // What a hot upgrade replaces. It leaves the hand-written FunConfigs, whose old permissions would apply to new code.
 const UPGRADED = ["Vault.Changing", "Vault.Rule"];
