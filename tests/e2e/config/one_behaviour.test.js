@@ -31,6 +31,13 @@ it("checks running streams", async () => {
   assert.equal(Number(rows.find(({ option }) => option === "requests.scope_check_interval_ms").value), 300000);
 });
 
+it("warns of a socket that believes its clients, also if it admits guests", async () => {
+  const auth = "auth: [{type: param, param: user_id}, {type: none}]";
+  const gateway = await run.gateway(FILE.replace("user_id_param: user_id", auth));
+  await gateway.stop();
+  assert.match(gateway.lines.join("\n"), /believes whatever user a client names/);
+});
+
 it("takes a deleted option for an unknown key, and names its line", () => {
   for (const line of ["defaults: 1.3", "security: {watch_files: true}"]) {
     const [status, said] = check(line);
