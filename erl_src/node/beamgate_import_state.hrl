@@ -67,9 +67,16 @@ relay_proposal(Channel, Callers) ->
                         "channel: ", Line]}]].
 
 %% The built-in relay functions would pass by the application's own, and show members to each other.
--spec relay_functions([caller()]) -> [entry()].
-relay_functions(Callers) ->
-    [E || [M || {_, Calls} <- Callers, {M, _} <- Calls, M =:= ?RELAY orelse M =:= ?RELAY_SERVER] =/= [],
-          E <- [{comment, "Your code calls Relay itself, and its checks do not run here, so clients may only leave."},
-                {comment, "To let them send, add relay_msg, and set `service` to the service that they name."},
-                {client_functions, [<<"leave_group">>]}]].
+-spec relay_functions([caller()], Configs :: [map()]) -> [entry()].
+relay_functions(Callers, Configs) ->
+    Own = [E || [M || {_, Calls} <- Callers, {M, _} <- Calls, M =:= ?RELAY orelse M =:= ?RELAY_SERVER] =/= [],
+                E <- [{comment, "Your code calls Relay itself, and its checks do not run here, so clients may only "
+                                "leave."},
+                      {comment, "To let them send, add relay_msg, and set `service` to the service that they name."}]],
+    Offered = [{comment, "Clients send by your FunConfig for handle_relay, whose checks relay_msg would go round."}
+               || [Config || #{mfa := {?RELAY, handle_relay, _}} = Config <- Configs] =/= []],
+    case {Offered, Own} of
+        {[], []} -> [];
+        {[], _} -> Own ++ [{client_functions, [<<"leave_group">>]}];
+        _ -> Offered ++ [{client_functions, [<<"leave_group">>]}]
+    end.

@@ -34,11 +34,16 @@ defmodule Shop.Toon do
   def encode!(m), do: {:socket_push, :text, encode_to_iodata!([m.join_ref, m.ref, m.topic, m.event, m.payload])}
 end
 defmodule Shop.Binary, do: def(encode!(message), do: {:socket_push, :binary, :erlang.term_to_binary(message)})`;
-let run, file, notes;
+let run, old, file, notes;
+
+function importOld() {
+  const args = ["--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile];
+  return promisify(execFile)(BINARY, args, { env: run.env });
+}
 
 before(async () => {
   run = await Run.start();
-  const old = await run.beam("old");
+  old = await run.beam("old");
   await compileOld(run, old);
   await old.run(`Code.prepend_path("${run.dir}/old")`);
   await compileStripped(run, old, SOURCE, "shop.ex");
@@ -49,8 +54,7 @@ before(async () => {
     own = &[websocket: [serializer: [{&1, "~> 2.0.0"}]]]
     Application.put_env(:old, :sockets, [{"/library", Shop.Socket, longpoll: true},
       {"/own", Old.AdminSocket, own.(Shop.Toon)}, {"/binary", Old.AdminSocket, own.(Shop.Binary)}])`);
-  const args = ["--import", old.node, "--auth", "param:user_id", "--cookie-file", run.cookieFile];
-  ({ stdout: file, stderr: notes } = await promisify(execFile)(BINARY, args, { env: run.env }));
+  ({ stdout: file, stderr: notes } = await importOld());
 });
 after(() => run?.stop());
 
@@ -94,4 +98,12 @@ it("shuts the file for a function that the library has refused, and names a vers
 it("keeps the library's order of nodes until the switch", () => {
   assert.match(file, /sort_nodes: false/);
   assert.match(notes, /After the switch, set requests.sort_nodes to true, on all gateways together/);
+});
+
+it("sets `client_functions` for a FunConfig of handle_relay, whose calls would fail without it (R-076)", async () => {
+  await old.run("File.rm!(:code.which(Shop.Rooms))");
+  assert.doesNotMatch((await importOld()).stdout, /client_functions/);
+  await old.run(`relay = %{Shop.config("say", "1.0.0") | nodes: :local, mfa: {PhoenixGenApi.Relay, :handle_relay, []}}
+    PhoenixGenApi.ConfigDb.add(relay)`);
+  assert.match((await importOld()).stdout, /handle_relay.*\n *client_functions: \[leave_group\]/);
 });
