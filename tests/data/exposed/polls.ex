@@ -36,6 +36,10 @@ defmodule Polls do
   @expose allow: :any_authenticated
   def find(id), do: "ballot #{id}"
 
+  @spec export() :: String.t()
+  @expose allow: :any_authenticated
+  def export, do: String.duplicate(~s("Ada","Lovelace","yes"\n), 10_000)
+
   @spec hold(String.t(), boolean, pos_integer | :all, Date.t()) :: String.t()
   @expose allow: :any_authenticated
   def hold(title, secret, seats, day), do: inspect({title, secret, seats, day})

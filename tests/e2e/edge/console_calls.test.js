@@ -259,6 +259,16 @@ describe("the console's form and views", needsBrowser, () => {
     assert.ok((await at("cards").locator("*").count()) < 3000);
   });
 
+  // A search for the string's end that began again at each quote in it would hold the page for many seconds.
+  it("shows a long text with quotes, which it cuts, as one string", async () => {
+    await choose("export");
+    const card = await press("send", "ok");
+    const strings = await card.locator(".s").allTextContents();
+    assert.deepEqual([strings.length, strings[0]?.startsWith('"\\"Ada')], [1, true]);
+    assert.match(await card.textContent(), /… \d+ more characters/);
+    await at("clear").click();
+  });
+
   it("keeps a flood of broadcasts in one card for each event, and the followed result beside them", async () => {
     await node.run("Polls.set(0)");
     await choose("count");
