@@ -26,6 +26,7 @@ enum shared_subject {
     SHARED_BOUND_JOBS,   /* those of its calls that leave room for sync ones (E-3103) */
     SHARED_HOLDER_CALLS, /* the sync calls that one asker runs under a bound (E-3105) */
     SHARED_HOLDER_JOBS,  /* its other calls there */
+    SHARED_HOLDER_WAITS, /* 1 for each worker in which its calls wait for that bound */
 };
 
 /* m is borrowed. Returns NULL and sets e on failure. */

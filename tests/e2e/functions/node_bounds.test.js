@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, beforeEach, it } = require("node:test");
 const { Run, ctl, eventually } = require("../harness");
-const { acknowledged, byHttp, connect, counts, settings, times, waitFor } = require("../support/jobs");
+const { acknowledged, byHttp, connect, counts, send, settings, times, waitFor } = require("../support/jobs");
 const { awaitStatus, startFinishedNode } = require("../support/node_questions");
 
 const NAMES = ["svc@127.0.0.1", "svc2@127.0.0.1"];
@@ -77,6 +77,36 @@ it("one user holds half of each node's bound in all workers together, and delays
   for (const { status } of await Promise.all(answers)) assert.equal(status, 200);
   await gateway.stop();
 });
+
+for (const max of [2, 8])
+  it(`a user's connections in two workers take turns in its share of a bound of ${max} (E-3105)`, async () => {
+    const gateway = await start(`turns${max}`, `functions: [{match: "jobs/*", max_running: ${max}}]\nworkers: 2`);
+    await ctl(gateway, "pull");
+    const from = (i) => ({ localAddress: `127.0.0.${i + 2}` });
+    const [busy, ...tabs] = await times(9, (i) => connect(gateway, "ann", "api:lobby", from(i)));
+    let sent = 0;
+    while (sent < 10) send(busy, "sync", `b${sent++}`);
+    const waiting = async () => (await ctl(gateway, "running", "--json")).json[0]?.waiting;
+    await eventually(async () => (await waiting()) === sent - max / 2, "the user holds its share");
+
+    const served = [];
+    for (const [i, tab] of tabs.entries()) {
+      tab.ws.on("message", (data) => JSON.parse(data)[4].result === `t${i}` && served.push(i));
+      send(tab, "sync", `t${i}`);
+    }
+    // The busy connection always has calls that wait, so its worker could pass each free place on to those.
+    while (served.length < tabs.length && sent < 100) {
+      for (const node of nodes) {
+        if ((await counts(node)).waiting === 0) continue;
+        await node.run("Jobs.let_one_pass()");
+        send(busy, "sync", `b${sent++}`);
+      }
+    }
+    await onBoth((node) => node.run("Jobs.open()"));
+    assert.ok(sent < 100, `${served.length} of ${tabs.length} were served beside ${sent} calls of the busy one`);
+    for (const conn of [busy, ...tabs]) conn.terminate();
+    await gateway.stop();
+  });
 
 it("with the defaults, health recommends a bound for timeouts, and no number after an outage (E-249)", async () => {
   const gateway = await start("unbounded", "");

@@ -11,6 +11,9 @@ defmodule Jobs do
   def reset, do: GenServer.call(__MODULE__, :reset)
   def open, do: GenServer.call(__MODULE__, :open)
 
+  @doc "Lets the call pass that has waited longest."
+  def let_one_pass, do: GenServer.call(__MODULE__, :let_one_pass)
+
   @doc "Returns as text: the runs, their different ids, how many wait at the gate, and the most that have."
   def counts, do: GenServer.call(__MODULE__, :counts)
 
@@ -51,6 +54,11 @@ defmodule Jobs do
   @impl true
   def handle_call(:reset, _from, state), do: {:reply, :ok, %{release(state) | open: false, runs: %{}, most: 0}}
   def handle_call(:open, _from, state), do: {:reply, :ok, %{release(state) | open: true}}
+
+  def handle_call(:let_one_pass, _from, state) do
+    {others, oldest} = Enum.split(state.waiting, -1)
+    {:reply, :ok, %{release(%{state | waiting: oldest}) | waiting: others}}
+  end
 
   def handle_call(:counts, _from, state) do
     counts = [Enum.sum(Map.values(state.runs)), map_size(state.runs), length(state.waiting), state.most]
