@@ -42,23 +42,6 @@ void session_put_claims(struct buf *out, const struct session *who, char *const 
     term_map_close(out, &map);
 }
 
-/* If the client has left, the token is read from request_info, the last of the call's stored arguments. That is not
- * possible if the arguments were large and have been freed. */
-struct slice caller_session_token(const struct request *r)
-{
-    const struct session *who = request_session(r);
-    if (who)
-        return session_token_of(who->assigns);
-    if (!r->fc->request_info || r->has_dropped_args)
-        return SLICE_NONE;
-    struct term_reader args = term_reader(buf_slice(&r->args));
-    struct slice last = SLICE_NONE;
-    while (!term_at_end(&args))
-        if (term_skip(&args, &last) != BG_OK)
-            return SLICE_NONE;
-    return session_token_of(last);
-}
-
 void caller_put_roles(struct buf *out, const char *key, const struct session *who)
 {
     pair_key(out, key);

@@ -30,8 +30,6 @@ static inline bool caller_roles_need_check(const struct fun_config *fc, const st
 void caller_put_roles(struct buf *out, const char *key, const struct session *who);
 /* Appends the map entries that describe the caller. Their number is caller_key_count(). */
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
-/* Returns the caller's session token, or an empty slice. It can be found even after the client has left. */
-struct slice caller_session_token(const struct request *r);
 
 /* Returns how many map entries producer_put_pairs() will append. It is 0 unless the request is an @expose stream. */
 uint32_t producer_key_count(const struct request *r);

@@ -41,6 +41,7 @@ const FAILURES = [
   ["linked", "result", /RuntimeError\) the reason/],
   ["killed", "result", /exit\) killed/],
   ["token", "result", /an error: \{:error, "no such \*+"\}/],
+  ["linked_token", "result", /exit\) \{:unknown, "\*+"\}/],
   ["before", "result", /RuntimeError\) the reason/],
   ["callback", "result", /RuntimeError\) the reason/],
   ["encoder", "result", /RuntimeError\) the reason/],
@@ -136,6 +137,16 @@ for (const way of ["batch", "spawn"])
       for (const id of [...names, "stop"]) assert.deepEqual(await events(way + id), [], id);
     });
   });
+
+it("leaves the values of the caller's session in an error that the function declares", async () => {
+  const gateway = await run.gateway(desk.settingsFor(node, "Failing"), { name: "declared" });
+  const owner = "own.ada.lovelace@example.com";
+  const call = () => post(gateway, "/api/failing/taken", {}, { authorization: `Bearer ${owner}` });
+  await eventually(async () => (await call()).status === 409, "the service is there");
+  const { message, details } = (await call()).json;
+  assert.deepEqual([message, details], [`${owner} is a member`, { owner }]);
+  await gateway.stop();
+});
 
 it("logs a call that has outlasted its timeout as such", async () => {
   await node.run("Logger.configure(level: :info); Beamgate.Logger.install()");

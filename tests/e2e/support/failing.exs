@@ -21,7 +21,8 @@ defmodule Failing do
         {:pid, [], quote(do: %{owner: self()})},
         {:linked, [], quote(do: Task.await(Task.async(fn -> raise "the reason" end), :infinity))},
         {:killed, [], quote(do: Process.exit(self(), :kill))},
-        {:token, [], quote(do: {:error, "no such " <> String.trim_leading(var!(caller).session.(), "api:")})},
+        {:token, [], quote(do: {:error, "no such " <> secret(var!(caller))})},
+        {:linked_token, [], quote(do: Process.exit(self(), {:unknown, secret(var!(caller))}))},
         {:later, [response_type: :async], quote(do: {:error, "the reason"})},
         {:before, [before_execute: {Failing, :crash}], 1},
         {:callback, [allow: {:callback, {Failing, :crash, [nil]}}], 1},
@@ -44,11 +45,20 @@ defmodule Failing do
     end
   end
 
+  @spec taken(Beamgate.Service.caller()) :: {:error, {:conflict, String.t(), %{owner: String.t()}}}
+  @expose allow: :any_authenticated
+  def taken(caller) do
+    %{"token" => name} = :erlang.binary_to_term(caller.session.())
+    {:error, {:conflict, "#{name} is a member", %{owner: name}}}
+  end
+
   @spec stream(:raise | :link | :early_link | :throw | :pid | :stop) :: Enumerable.t()
   @expose allow: :any_authenticated
   def stream(:early_link), do: item(:link)
   def stream(:throw), do: throw(:the_reason)
   def stream(how), do: Stream.map([how], &item/1)
+
+  defp secret(caller), do: String.trim_leading(caller.session.(), "api:")
 
   defp item(:raise), do: raise("the reason")
   defp item(:link), do: Task.await(Task.async(fn -> raise "the reason" end), :infinity)

@@ -7,6 +7,7 @@
  */
 #include "request_terms.h"
 
+#include "auth/session_token.h"
 #include "codec/term/term_pairs.h"
 
 /* Nothing may stand in for a value that cannot be converted: a callback would judge other arguments than the function
@@ -105,4 +106,21 @@ void put_response(struct buf *out, const struct request *r, const struct respons
     pair_flag(out, "async", resp->async);
     pair_flag(out, "has_more", resp->has_more);
     pair_flag(out, "can_retry", resp->can_retry);
+}
+
+/* If the client has left, the token is read from request_info, the last of the call's stored arguments. That is not
+ * possible if the arguments were large and have been freed. */
+struct slice caller_session_token(const struct request *r)
+{
+    const struct session *who = request_session(r);
+    if (who)
+        return session_token_of(who->assigns);
+    if (!r->fc->request_info || r->has_dropped_args)
+        return SLICE_NONE;
+    struct term_reader args = term_reader(buf_slice(&r->args));
+    struct slice last = SLICE_NONE;
+    while (!term_at_end(&args))
+        if (term_skip(&args, &last) != BG_OK)
+            return SLICE_NONE;
+    return session_token_of(last);
 }

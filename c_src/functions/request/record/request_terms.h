@@ -24,5 +24,7 @@ void put_args(struct buf *out, const struct asked *a, const struct json_limits *
 void put_request(struct buf *out, const struct asked *a, const struct json_limits *lim);
 /* Appends the %Response{} struct (F-110). */
 void put_response(struct buf *out, const struct request *r, const struct response *resp);
+/* Returns the caller's session token, or an empty slice. It can be found even after the client has left. */
+struct slice caller_session_token(const struct request *r);
 
 #endif
