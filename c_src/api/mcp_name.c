@@ -44,8 +44,7 @@ static uint64_t hash_on(uint64_t hash, struct slice text)
 
 void mcp_name_portable(struct slice service, struct slice function, struct mcp_name *name)
 {
-    bool plain =
-        service.len + 1 + function.len <= MCP_NAME_MAX && has_only(service, "_") && has_only(function, "_");
+    bool plain = service.len + 1 + function.len <= MCP_NAME_MAX && has_only(service, "_") && has_only(function, "_");
     size_t max = plain ? MCP_NAME_MAX : STEM_MAX;
     name->len = 0;
     append(name, service, '-', max);
