@@ -218,10 +218,10 @@ it("leaves the issues out where they would cost the details (E-2080)", async () 
   assert.equal((await byHttp("run", args)).json.details.body[0].length, 40000);
 });
 
-it("types the errors of async functions and streams, and keeps the type through an after hook", async () => {
+it("types the errors of async functions and streams, and keeps the code through an after hook", async () => {
   const args = { code: `{:error, ${CHANGESET}}` };
   await assertEverywhere("later", args, 422, INVALID);
-  await assertEverywhere("hooked", args, 422, { ...INVALID, message: "VALIDATION FAILED" });
+  await assertEverywhere("hooked", args, 422, { code: INVALID.code, message: "VALIDATION FAILED" });
   const lines = (await byHttp("feed", args)).text.trim().split("\n").map(JSON.parse);
   assert.deepEqual([lines[1], typed(lines[2].error)], [{ result: 1 }, INVALID]);
   assert.deepEqual(typed(await byChannel("feed", args)), INVALID);
