@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Run, config, ctl, eventually } = require("../harness");
-const { Conn, Inbox } = require("../client");
+const { Inbox } = require("../client");
 const { settled, spySocket } = require("../support/phoenix_client");
 
 const CHANNEL = '      - {topic: "chat:*", event: chat, relay: {group: "{topic_rest}", create: public}}\n';
