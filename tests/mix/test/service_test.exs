@@ -9,7 +9,7 @@ defmodule ServiceTest do
     assert {:ok, configs} = Notes.get_config()
     assert Enum.map(configs, & &1.request_type) == ~w(list import of whoami count ticks purge_all echo)
     keys = Map.keys(%PhoenixGenApi.Structs.FunConfig{})
-    assert Enum.all?(configs, &(Enum.sort(Map.keys(&1) -- [:beamgate_expose]) == Enum.sort(keys)))
+    assert Enum.all?(configs, &(Enum.sort(Map.keys(&1) -- [:beamgate_expose, :beamgate_guard_code]) == Enum.sort(keys)))
     assert Enum.map(configs, &Map.get(&1, :beamgate_expose)) == List.duplicate(:restricted, 7) ++ [nil]
     assert %{timeout: 60_000, nodes: {Node, :list, []}, mfa: {Notes, :exposed_list, []}} = hd(configs)
     assert call("notes", "echo", %{value: 1}, @ada) == {:ok, 1}
