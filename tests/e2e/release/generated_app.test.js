@@ -246,6 +246,8 @@ it("F-240: types and tests take the file, and serve only the services that it ha
   edit(cwd, FILE, ALL_SERVICES, () => ONLY_BLOG);
   assert.match(await succeeds("do beamgate.types --output api.json + beamgate.gen.api Accounts"), ALL_SERVICES);
   assert.deepEqual(Object.keys(JSON.parse(text("api.json")).paths), ["/calls/blog/author"]);
+  edit(cwd, FILE, "module: Shop.Blog", "module: Shop.Journal");
+  assert.match(await fails("beamgate.types --output api.json"), /names Shop.Journal for the service blog.*Shop.Blog/);
   write(cwd, FILE, all);
   assert.match(await succeeds("test", "test"), allPassed(3));
 });
