@@ -101,8 +101,13 @@ describe("the real libraries", { skip }, () => {
     const sent = Array.from({ length: Number(process.env.ROUNDS || 1000) }, next);
     for (const key of ["10:30", "#tag", "https://a.test/b", "a,b"]) sent.push([{ [key]: [{ a: 1 }, { a: 2 }] }]);
     const texts = await answersTo(sent.map((v) => toon.encode(frame(v))));
-    const read = await inElixir(texts, "for(t <- all, do: with({:ok, v} <- ToonEx.decode(t), do: v, else: (_ -> [])))");
-    const wrong = texts.filter((_, i) => !isDeepStrictEqual(read[i][4]?.result, sent[i]));
+    const decode = "for(t <- all, do: with({:ok, v} <- ToonEx.decode(t), do: v, else: (_ -> [])))";
+    const areRead = async (all) =>
+      (await inElixir(all, decode)).map((read, i) => isDeepStrictEqual(read[4]?.result, sent[i]));
+    // ToonEx 1.6 misreads a few nested lists also as the reference writes them. Those say nothing about the gateway.
+    const [ours, references] = [await areRead(texts), await areRead(texts.map((t) => toon.encode(toon.decode(t))))];
+    assert.ok(ours.filter((isRead) => !isRead).length <= sent.length / 200, "ToonEx reads nearly all");
+    const wrong = texts.filter((_, i) => !ours[i] && references[i]);
     assert.equal(wrong.length, 0, `${wrong.length} such as\n${wrong.sort((a, b) => a.length - b.length)[0]}`);
     assert.deepEqual(texts.map((text) => toon.decode(text)[4].result), sent);
   });

@@ -156,7 +156,7 @@ for (const oldFirst of [true, false])
   it(`the last release shares a node, and comes ${oldFirst ? "first" : "last"}`, { skip: RELEASE.skip }, async (t) => {
     await (await rig.onlyNode()).kill();
     const old = await rig.onlyNode();
-    const kinds = [{ binary: RELEASE.program, more: "drain: {node_timeout_ms: 600000}\n" }, {}];
+    const kinds = [{ binary: RELEASE.program }, {}];
     const gateways = [];
     for (const options of oldFirst ? kinds : kinds.reverse()) {
       gateways.push(await rig.gateway(t, options));

@@ -83,6 +83,7 @@ defmodule LiveTest do
 
     Code.compile_string("""
     defmodule LiveTest.M#{System.unique_integer([:positive])} do
+      @compile {:debug_info, true}
       use Beamgate.Service, name: "m"
       @spec f(#{who}, String.t()) :: #{result}
       @expose allow: #{allow}, live: {Map, :get, #{names}}

@@ -20,8 +20,9 @@ defmodule ServiceTest do
     for module <- Application.spec(:shop, :modules), "#{module}" =~ ~r/Notes|Blog/ do
       {_, beam, _} = :code.get_object_code(module)
       {:ok, {_, [atoms: atoms, imports: imports]}} = :beam_lib.chunks(beam, [:atoms, :imports])
-      # A permission callback gets a map with the name of PhoenixGenApi's struct, which needs no such module.
-      named = for {_, atom} <- atoms, atom != PhoenixGenApi.Structs.Request, do: atom
+      # A FunConfig and a permission callback's request are maps with the name of a struct, which needs no such module.
+      structs = [PhoenixGenApi.Structs.FunConfig, PhoenixGenApi.Structs.Request]
+      named = for {_, atom} <- atoms, atom not in structs, do: atom
       called = for {callee, _, _} <- imports, do: callee
       assert Enum.filter(named ++ called, &("#{&1}" =~ ~r/^Elixir\.(Beamgate\.Service\.|Mix|PhoenixGenApi)/)) == []
     end
