@@ -82,6 +82,8 @@ bool node_wait_for_key(struct request *r, struct failure *refusal) MUST_CHECK;
 bool node_wait_for_room(struct request *r) MUST_CHECK;
 /* OUTAGE: lets an acknowledged call that no node has taken outlast the restart of its nodes. */
 bool node_wait_for_any(struct request *r) MUST_CHECK;
+/* OUTAGE: the same for an acknowledged call whose second checks have said neither yes nor no. */
+bool node_wait_for_verdict(struct request *r) MUST_CHECK;
 /* Call this when a call has begun to wait in NEWS or ROOM for a node that will soon take calls. If it is acknowledged,
  * its client's later calls queue up behind it: in NEWS until it is sent, and in ROOM until it has ended. */
 void node_wait_hold_later_calls(struct request *r);
@@ -95,8 +97,8 @@ enum clearance {
 /* Decides whether the call may be sent to this node now. If not, the call either waits, in OUTAGE or BEHIND, or is to
  * be refused. */
 enum clearance node_wait_clear(struct request *r, struct slice node);
-/* The same for a call whose client awaits an answer, as far as the node's boot is concerned (E-9510). node_wait_clear()
- * includes it, so call this only before a hook or a callback. */
+/* The same, as far as the node's boot is concerned (E-9510). node_wait_clear() includes it, so call this only before a
+ * hook or a callback. */
 enum clearance node_wait_for_short_boot(struct request *r, struct slice node);
 extern const struct failure node_wait_backlog_first;
 extern const struct failure node_wait_no_node;
