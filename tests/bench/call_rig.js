@@ -62,7 +62,8 @@ function inTurns(servers, service, args, rounds = ROUNDS) {
 }
 
 async function startService(run, flags = "") {
-  const service = await run.beam("bench_service", { flags });
+  // Its boot script ends, as that of a release does.
+  const service = await run.beam("bench_service", { flags, main: "System.no_halt(true); spawn(&TestNode.main/0)" });
   await service.run(`{:ok, m, code} = :compile.file(~c"${__dirname}/bench_service.erl", [:binary])
     :code.load_binary(m, ~c"bench_service", code); spawn(m, :main, [])`);
   return service;

@@ -16,7 +16,7 @@ const { startNodes } = require("./many_nodes");
 const { startPosters } = require("./posters");
 
 const [CLIENTS, CALLS_EACH, WRITERS, PATIENCE_MS] = [64, 100, 100, 120000];
-const SETTLING_MS = 6000; // For 5 s after a node's link or first offer, each call looks for unknown nodes (E-171).
+const SETTLING_MS = 11000; // For 10 s after news of a node, each call asks whether its node boots (E-9510).
 const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
 // Callgrind is so slow that one address would use up its share of each turn, so each client has its own.
 const connect = (gateway, count) =>
