@@ -49,8 +49,9 @@ it("a logout on any of the PubSubs closes its sockets", async () => {
 it("with one more, the gateway is not ready until the file names one", async () => {
   await startPubSubs(`[${MOST + 1}]`);
   for (const gateway of gateways) {
-    await eventually(async () => /set pubsub\.names/.test((await gateway.get("/ready")).body), "it says why");
-    assert.equal((await gateway.get("/ready")).status, 503);
+    // Each worker learns of the PubSub by itself, so both checks are of one answer.
+    const saysWhy = (answer) => /set pubsub\.names/.test(answer.body) && answer;
+    assert.equal((await eventually(async () => saysWhy(await gateway.get("/ready")), "it says why")).status, 503);
     await eventually(async () => /too\s+many\s+PubSubs/.test((await ctl(gateway, "health")).out), "health says why");
   }
   await run.gateway(`${SETTINGS}pubsub: {names: [App1.PubSub]}\n`, { name: "named" });
