@@ -87,6 +87,9 @@ defmodule Batches do
   end
 end
 
+# A task's crash report carries its large reason. Under a heap limit a few of these end the node's Logger for good, and
+# each later task then passes the limit while it formats its own report.
+:logger.add_primary_filter(:no_reports, {&:logger_filters.domain/2, {:stop, :sub, [:otp]}})
 Agent.start(fn -> [] end, name: :seen)
 import TestService.Supporter, only: [fun: 4]
 ends = [{"how", :string}, {"text", :string}, {"times", :num}]
@@ -217,6 +220,8 @@ describe("both ways give the same (E-188)", () => {
     const runner = await node.run(runnersOf(ours.name));
     const { lines: theirLines, ...expected } = await observe(node, theirs, ends);
     assert.deepEqual([expected.runs, expected.strangerIsServed, expected.locks], [20, true, times(8, 0)]);
+    for (const [i, how] of ends.entries())
+      if (how === "task") assert.match(expected.reasons[i], /\{:gone, "x", \[1, 2/);
     const { lines: ourLines, ...got } = await observe(node, ours, ends);
     assert.deepEqual(got, expected);
     // The log allows only so many lines in ten seconds, so time decides which of the later ones appear.
