@@ -1,8 +1,10 @@
 /* test_edge_http.c: what the client port answers before there is a WebSocket: routes, upgrades, heads that are none (C-). */
 #define _GNU_SOURCE 1 /* strcasestr */
 #include "edge_harness.h"
+#include "thresholds.h"
 
 #include "codec/http/http_head.h"
+#include "edge/app_clients.h"
 #include "ops/console/console.h"
 
 #define CLOSE "Host: x\r\nConnection: close\r\n"
@@ -456,6 +458,112 @@ static void socket_of_systemd_is_taken_over(void **state)
     unsetenv("LISTEN_PID");
 }
 
+/* ---- clients that wait for an application (A-058) ---- */
+
+enum { WAITERS_MAX = 400 };
+
+/* An application that has not told its paths yet. A client's path begins with its number. */
+static struct {
+    bool expects_node;
+    size_t asked[WAITERS_MAX], asked_count; /* the clients that were routed, in their order */
+    size_t routed;                          /* the client that is being routed */
+} application;
+
+static struct hosted_path *find_no_path(void *ctx, const struct http_head *h, uint16_t port,
+                                        const struct socket_config **config)
+{
+    (void)ctx, (void)port, (void)config;
+    application.routed = strtoul(h->path.ptr + 1, NULL, 10);
+    return NULL;
+}
+
+static struct slice find_no_base(void *ctx, const struct http_head *h, uint16_t port, struct slice *rest)
+{
+    (void)ctx, (void)h, (void)port, (void)rest;
+    return SLICE_NONE;
+}
+
+static bool may_be_ours(void *ctx)
+{
+    (void)ctx;
+    return true;
+}
+
+static bool expects_node(void *ctx, const struct hosted_path *host)
+{
+    (void)ctx, (void)host;
+    assert_true(application.asked_count < WAITERS_MAX);
+    application.asked[application.asked_count++] = application.routed;
+    return application.expects_node;
+}
+
+static enum app_poll never_polls(void *ctx, const struct http_head *h)
+{
+    (void)ctx, (void)h;
+    return APP_POLL_NONE;
+}
+
+/* Checks that one turn routes just these clients again. */
+static void expect_resumed(struct rig *r, size_t first, size_t end)
+{
+    application.asked_count = 0;
+    timers_run(&r->timers, r->timers.now_us + 1, 0);
+    assert_int_equal(application.asked_count, end - first);
+    for (size_t i = first; i < end; i++)
+        assert_int_equal(application.asked[i - first], i);
+}
+
+static void wait_twice(size_t count, size_t at_once)
+{
+    static const struct app_ops ops = {.find = find_no_path,
+                                       .find_router = find_no_path,
+                                       .find_base = find_no_base,
+                                       .may_be_ours = may_be_ours,
+                                       .expects_node = expects_node,
+                                       .polls = never_polls};
+    const size_t in_first = count < at_once ? count : at_once;
+    struct rig r;
+    int fds[WAITERS_MAX];
+    char text[1024];
+    assert_true(count <= WAITERS_MAX);
+    rig_init(&r);
+    r.frozen_us = r.timers.now_us;
+    rig_start(&r);
+    edge_set_app_ops(r.edge, &ops);
+    application.expects_node = true;
+    application.asked_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        fds[i] = tcp_open(&r);
+        snprintf(text, sizeof(text), "GET /%zu/websocket HTTP/1.1\r\n" CLOSE "\r\n", i);
+        tcp_send(&r, fds[i], text, strlen(text));
+        const uint64_t end_us = clock_now_us() + PATIENCE_MS * UINT64_C(1000);
+        for (; application.asked_count <= i; rig_turn(&r))
+            assert_true(clock_now_us() < end_us);
+    }
+    /* At first all are told to wait again. Then no node is expected any more. */
+    for (int round = 0; round < 2; round++, application.expects_node = false) {
+        app_clients_resume(r.edge);
+        expect_resumed(&r, 0, in_first);
+        expect_resumed(&r, in_first, count);
+        expect_resumed(&r, count, count);
+    }
+    r.frozen_us = r.timers.now_us;
+    for (size_t i = 0; i < count; i++) {
+        http_read_head(&r, fds[i], text, sizeof(text));
+        assert_int_equal(strncmp(text, "HTTP/1.1 503 ", 13), 0);
+        close(fds[i]);
+    }
+    rig_stop(&r);
+}
+
+static void clients_that_wait_for_an_application_go_on_once_and_in_order(void **state)
+{
+    const size_t at_once = threshold("c_src/edge/app_clients.c", "RESUMED_AT_ONCE");
+    (void)state;
+    wait_twice(at_once, at_once);
+    wait_twice(at_once + 1 + draw_below(20), at_once);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -472,6 +580,7 @@ int main(void)
         cmocka_unit_test(many_functions_come_in_pieces),
         cmocka_unit_test(phoenix_js_is_the_file_that_was_named),
         cmocka_unit_test(address_that_cannot_be_had_is_told),
+        cmocka_unit_test(clients_that_wait_for_an_application_go_on_once_and_in_order),
     };
     return cmocka_run_group_tests_name("edge_http", tests, rig_quiet, NULL);
 }

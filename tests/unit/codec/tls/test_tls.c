@@ -1,12 +1,16 @@
 /* test_tls.c: TLS in memory, both sides ours: what is accepted, what is refused and why, and reading files again. */
 #include "unit.h"
 
+#include <errno.h>
 #include <openssl/ssl.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "test_certs.h"
+#include "thresholds.h"
 #include "codec/tls/tls.h"
+#include "net/conn.h"
 
 static struct test_certs certs;
 
@@ -393,10 +397,132 @@ static void new_sessions_get_the_new_certificate_and_old_ones_go_on(void **state
     assert_int_equal(unlink(key), 0);
 }
 
+/* ---- a connection's output ---- */
+
+/* The server's side is a connection. The test takes what it sends, since a kernel's buffers may be too small. */
+static struct {
+    uv_loop_t loop;
+    struct timers timers;
+    struct metrics metrics;
+    struct client_limits limits;
+    struct conns conns;
+    struct conn *conn;
+    struct pair pair;
+    size_t room; /* how much send() still takes */
+} wired;
+
+ssize_t send_to_client(int fd, const void *p, size_t n, int flags) __asm__("__wrap_send");
+ssize_t send_to_client(int fd, const void *p, size_t n, int flags)
+{
+    (void)fd, (void)flags;
+    n = n < wired.room ? n : wired.room;
+    wired.room -= n;
+    buf_add(&wired.pair.to_client, p, n);
+    errno = EAGAIN;
+    return n ? (ssize_t)n : -1;
+}
+
+static void on_conn_changed(struct conn *c)
+{
+    assert_int_equal(c->failure, CONN_FINE);
+}
+
+static void wired_turn(size_t room)
+{
+    wired.room = room;
+    uv_run(&wired.loop, UV_RUN_NOWAIT);
+    cpu_shares_end_turn(&wired.conns.cpu_shares);
+}
+
+/* Returns the client's descriptor. */
+static int wired_open(struct tls_context *server, struct tls_context *client)
+{
+    struct pair *p = &wired.pair;
+    int fd[2];
+    uv_loop_init(&wired.loop);
+    timers_init(&wired.timers, 1000000);
+    limit_init(&wired.limits, &wired.metrics);
+    conns_init(&wired.conns, &wired.loop, &wired.timers, &wired.limits, NULL);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fd), 0);
+    wired.conn = conn_new(&wired.conns, fd[0], &(struct client_source){0});
+    assert_non_null(wired.conn);
+    wired.conn->changed = on_conn_changed;
+    conn_start_tls(wired.conn, server);
+    pair_init(p, server, client, "gw.test");
+    for (int turns = 0; wired.conn->shaking; wired_turn(SIZE_MAX)) {
+        assert_true(++turns < 100);
+        p->client_rc = shake(p->client, p->client_rc, &p->to_client, &p->to_server, SIZE_MAX, &p->client_error);
+        assert_int_equal(write(fd[1], p->to_server.data, p->to_server.len), p->to_server.len);
+        buf_reset(&p->to_server);
+    }
+    return fd[1];
+}
+
+static void wired_close(int fd)
+{
+    conn_close(wired.conn);
+    close(fd);
+    pair_fini(&wired.pair);
+    conns_fini(&wired.conns);
+    timers_fini(&wired.timers);
+    uv_run(&wired.loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&wired.loop), 0);
+}
+
+/* Writes the text and a short one behind it, and returns how much of the text the first go has encrypted. */
+static size_t write_through(struct slice text, bool keeps_rest)
+{
+    struct conn *c = wired.conn;
+    struct buf got = {0};
+    size_t at = text.len;
+    wired.room = SIZE_MAX;
+    if (keeps_rest)
+        conn_write(c, text);
+    else
+        at = conn_write_some(c, text);
+    const size_t at_once = at - conn_unsent(c);
+    for (int turns = 0; at < text.len; wired_turn(draw_below(text.len))) {
+        assert_true(++turns < 1000);
+        at += conn_unsent(c) ? 0 : conn_write_some(c, slice_make(text.ptr + at, text.len - at));
+    }
+    conn_write(c, SLICE_LIT("end"));
+    for (int turns = 0; conn_unsent(c); wired_turn(draw_below(text.len)))
+        assert_true(++turns < 1000);
+    assert_int_equal(read_all(wired.pair.client, &wired.pair.to_client, &wired.pair.to_server, &got, SIZE_MAX), 0);
+    assert_int_equal(got.len, text.len + 3);
+    assert_true(slice_eq(slice_make(got.data, text.len), text));
+    assert_slice_is(slice_make(got.data + text.len, 3), "end");
+    buf_fini(&got);
+    return at_once;
+}
+
+/* A go ends with the piece that passes the threshold, and a piece has five records. */
+static void a_connection_sends_the_same_in_one_turn_and_in_several(void **state)
+{
+    (void)state;
+    const size_t turn = threshold("c_src/net/conn.c", "SEAL_TURN_MAX"), piece = 5 * TLS_RECORD_MAX;
+    const size_t go = (turn + piece - 1) / piece * piece;
+    const size_t sizes[] = {turn, go, go + 1, go + 1 + draw_below(piece), draw_near(2 * go, piece)};
+    const struct tls_options so = files("gw", NULL), co = files(NULL, "ca");
+    struct tls_context *server = context(&so), *client = context(&co);
+    struct buf text = {0};
+    for (uint64_t word; text.len < 2 * go + piece; buf_add(&text, &word, sizeof(word)))
+        word = unit_random();
+    const int fd = wired_open(server, client);
+    for (size_t i = 0; i < ARRAY_SIZE(sizes); i++)
+        for (int keeps_rest = 0; keeps_rest < 2; keeps_rest++)
+            assert_int_equal(write_through(slice_make(text.data, sizes[i]), keeps_rest), sizes[i] < go ? sizes[i] : go);
+    wired_close(fd);
+    buf_fini(&text);
+    tls_context_free(server);
+    tls_context_free(client);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bytes_go_both_ways_however_they_are_cut),
+        cmocka_unit_test(a_connection_sends_the_same_in_one_turn_and_in_several),
         cmocka_unit_test(the_server_must_be_who_it_says),
         cmocka_unit_test(the_client_must_show_a_certificate_where_it_is_asked_for),
         cmocka_unit_test(what_is_no_handshake_is_told_as_what_it_is),

@@ -2,6 +2,7 @@
 #include "unit.h"
 
 #include "load_model.h"
+#include "thresholds.h"
 
 enum { POOL = 10, CAPACITY = 500, BOUND = 20 };
 
@@ -200,6 +201,43 @@ static void a_reload_changes_the_bound_of_calls_that_wait(void **state)
     assert_int_equal(model.nodes[0].running, 10);
 }
 
+static uint32_t next_to_start;
+
+/* Users have called in the order of their numbers. */
+static struct work starts_in_order(const struct model_call *c)
+{
+    assert_int_equal(c->user, next_to_start++);
+    return takes_a_second(c);
+}
+
+static void one_turn(void)
+{
+    timers_run(&model.world.timers, model.world.timers.now_us + 1, 0);
+}
+
+static void calls_that_wait_start_in_order_in_one_turn_and_in_several(void **state)
+{
+    const uint32_t turn = (uint32_t)threshold("c_src/functions/request/load/request_places.c", "TURN_REQUESTS");
+    const uint32_t counts[] = {turn - 1, turn, turn + 1, turn + 2 + (uint32_t)draw_below(MODEL_USERS - turn - 3)};
+    for (size_t i = 0; i < ARRAY_SIZE(counts); i++) {
+        const uint32_t waiting = counts[i];
+        if (i > 0)
+            finish(state);
+        begin(", timeout: 60000", starts_in_order);
+        next_to_start = 0;
+        bound("svc/*", 1);
+        crowd(1 + waiting, 0);
+        bound("svc/*", 4 * MODEL_USERS);
+        one_turn();
+        assert_int_equal(next_to_start, 1 + (waiting < turn ? waiting : turn));
+        model_ask(0, 1 + waiting); /* There is room, but a newcomer passes nobody. */
+        one_turn();
+        assert_int_equal(next_to_start, 2 + waiting);
+        model_pass(2 * SECOND);
+        assert_int_equal(model_tally(1, 0, 3).useful, 2 + waiting);
+    }
+}
+
 /* ---- a user's share (E-3105) ---- */
 
 static struct work first_is_slow(const struct model_call *c)
@@ -329,6 +367,7 @@ int main(void)
         TEST(a_retry_gets_no_place_before_a_first_try),
         TEST(calls_of_those_who_have_left_keep_their_places),
         TEST(a_reload_changes_the_bound_of_calls_that_wait),
+        TEST(calls_that_wait_start_in_order_in_one_turn_and_in_several),
     };
     return cmocka_run_group_tests_name("request_bounds", tests, NULL, NULL);
 }

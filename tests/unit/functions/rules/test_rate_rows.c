@@ -1,10 +1,11 @@
 /* test_rate_rows.c: calls that one member has counted count on another, whose clock is elsewhere (W-2605). */
 #include "shared_rig.h"
+#include "thresholds.h"
 
 #include "functions/rules/rate_limiter.h"
 #include "functions/rules/rate_rows.h"
 
-enum { MAX = 300, WINDOW_MS = 1000, BYTES = RATE_BYTES_MIN };
+enum { MAX = 300, WINDOW_MS = 1000, BYTES = 4 * RATE_BYTES_MIN, ROW_BYTES = 20 };
 static const uint64_t start_ms[] = {5000, 900000000};
 
 static struct shared_table *tables[2];
@@ -86,11 +87,97 @@ static void a_copy_that_comes_twice_counts_once_and_frees_no_call_early(void **s
     assert_int_equal(call(1, "ann", WINDOW_MS + 400, MAX), 100);
 }
 
+/* Returns how many steps a walk through the table takes. */
+static size_t steps_of(const struct shared_table *t)
+{
+    size_t steps = 0;
+    for (uint32_t cursor = 0; steps == 0 || cursor; steps++)
+        (void)shared_table_walk(t, &cursor);
+    return steps;
+}
+
+static void user_calls(size_t user, size_t calls)
+{
+    char name[24];
+    snprintf(name, sizeof(name), "u%zu", user);
+    assert_int_equal(call(0, name, 0, (unsigned)calls), calls);
+    batch.count = 0;
+}
+
+/* A row ends with its number of calls. */
+static uint64_t calls_in_rows(void)
+{
+    uint64_t calls = 0;
+    for (size_t end = ROW_BYTES; end <= rows.len; end += ROW_BYTES)
+        calls += get_be32(rows.data + end - 4);
+    return calls;
+}
+
+/* Copies member 0's table into an empty one, checks that the two are equal, and returns the number of pages. */
+static size_t copy_in_pages(void)
+{
+    struct shared_record *r;
+    size_t pages = 0;
+    uint64_t sent = 0, counted = 0;
+    uint32_t cursor = 0;
+    do
+        if ((r = shared_table_walk(tables[1], &cursor)) != NULL)
+            shared_table_remove(tables[1], r);
+    while (cursor);
+    do {
+        buf_reset(&rows);
+        cursor = rate_rows_page(tables[0], cursor, time_of(0, 1), &rows);
+        assert_true(rate_rows_take(tables[1], buf_slice(&rows), true, false, time_of(1, 1)));
+        sent += calls_in_rows();
+        assert_true(++pages < 10);
+    } while (cursor);
+    do
+        if ((r = shared_table_walk(tables[0], &cursor)) != NULL) {
+            const struct shared_record *copy = shared_table_find(tables[1], r->key);
+            assert_true(copy && copy->length == r->length);
+            counted += r->length;
+        }
+    while (cursor);
+    assert_int_equal(sent, counted);
+    return pages;
+}
+
+static void a_copy_has_each_user_once_in_one_page_and_in_several(void **state)
+{
+    const size_t page = threshold("c_src/functions/rules/rate_rows.c", "PAGE_STEPS");
+    (void)state;
+    user_calls(0, 1);
+    const size_t of_one = steps_of(tables[0]) - 1;
+    for (size_t steps = 1 + of_one; steps < page + 3 * of_one; steps += of_one) {
+        if (steps + 2 * of_one > page) {
+            assert_int_equal(steps_of(tables[0]), steps);
+            assert_int_equal(copy_in_pages(), steps <= page ? 1 : 2);
+        }
+        user_calls(steps, 1);
+    }
+}
+
+static void a_page_ends_with_the_user_whose_calls_fill_it(void **state)
+{
+    const size_t page = threshold("c_src/functions/rules/rate_rows.c", "PAGE_CALLS");
+    const size_t fitting = (page + MAX - 1) / MAX, users = fitting + 2;
+    (void)state;
+    for (size_t user = 0; user < users; user++) /* So all records lie within the steps of one page. */
+        user_calls(user, 1);
+    for (size_t user = 0; user < users; user++)
+        user_calls(user, MAX - 1);
+    assert_int_not_equal(rate_rows_page(tables[0], 0, time_of(0, 1), &rows), 0);
+    assert_int_equal(calls_in_rows(), fitting * MAX);
+    assert_true(copy_in_pages() > 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(calls_count_elsewhere_until_their_own_window_is_over, begin, end),
         cmocka_unit_test_setup_teardown(a_copy_that_comes_twice_counts_once_and_frees_no_call_early, begin, end),
+        cmocka_unit_test_setup_teardown(a_copy_has_each_user_once_in_one_page_and_in_several, begin, end),
+        cmocka_unit_test_setup_teardown(a_page_ends_with_the_user_whose_calls_fill_it, begin, end),
     };
     return cmocka_run_group_tests_name("rate_rows", tests, NULL, NULL);
 }

@@ -4,7 +4,9 @@
  */
 #define _GNU_SOURCE
 #include "unit.h"
+#include "thresholds.h"
 
+#include "c_src/messaging/relay/relay_internal.h"
 #include "messaging/relay/relay.h"
 
 enum { GATEWAYS = 3, WORDS = 8 };
@@ -364,6 +366,49 @@ static void what_has_gone_makes_room(void **state)
         snprintf(line, sizeof(line), "dies g%u u%u", i, i);
         assert_string_equal(run(&w.node[0].relay, line, text, sizeof(text)), "ok");
     }
+    world_fini(&w, 2);
+}
+
+/* So many users come to a new group, and go. */
+static void come_and_go(struct relay *r, const char *group, size_t users)
+{
+    char text[64], line[64];
+    for (size_t i = 0; i < users; i++) {
+        snprintf(line, sizeof(line), i ? "join %s u%zu" : "create %s u%zu public", group, i);
+        assert_string_equal(run(r, line, text, sizeof(text)), i ? "active" : "ok");
+    }
+    for (size_t i = 0; i < users; i++) {
+        snprintf(line, sizeof(line), "dies %s u%zu", group, i);
+        assert_string_equal(run(r, line, text, sizeof(text)), "ok");
+    }
+}
+
+/* A full table forgets an ended group at once only if that is little work. A larger one goes when its time is over. */
+static void a_small_ended_group_makes_room_and_a_large_one_goes_in_its_time(void **state)
+{
+    const size_t few = threshold("c_src/messaging/relay/relay_store.c", "FEW");
+    struct world w;
+    struct relay *r = &w.node[0].relay;
+    char id[16];
+    (void)state;
+    world_init(&w, &(struct relay_options){.delete_empty = true, .max_groups = 10}, 2);
+    come_and_go(r, "small", few);
+    come_and_go(r, "large", few + 1);
+    for (unsigned i = 0; i < 3 * r->groups.limit; i++) {
+        snprintf(id, sizeof(id), "g%u", i);
+        come_and_go(r, id, 1);
+    }
+    const struct relay_group *large = relay_find(r, SLICE_LIT("large"), RELAY_BY_APPLICATION);
+    assert_null(relay_find(r, SLICE_LIT("small"), RELAY_BY_APPLICATION));
+    assert_true(large && !large->there && large->users.count == few + 1);
+    assert_int_equal(r->members.count, r->groups.count + few); /* Each other group has its one member. */
+    come_and_go(r, "small", 2);
+    come_and_go(r, "large", 2);
+    timers_run(&w.timers, w.timers.now_us + RELAY_FORGET_S * UINT64_C(1000000), 0);
+    relay_look(r);
+    while (relay_work(r, 100))
+        ;
+    assert_int_equal(r->members.count + r->groups.count + r->count + r->joined, 0);
     world_fini(&w, 2);
 }
 
@@ -747,6 +792,7 @@ int main(void)
         cmocka_unit_test(a_lone_gateway_remembers_few_groups),
         cmocka_unit_test(room_is_found_behind_lasting_groups),
         cmocka_unit_test(what_has_gone_makes_room),
+        cmocka_unit_test(a_small_ended_group_makes_room_and_a_large_one_goes_in_its_time),
         cmocka_unit_test(a_member_of_a_deleted_group_joins_as_anybody),
         cmocka_unit_test(a_client_has_a_share_of_the_groups),
         cmocka_unit_test(gateways_end_with_the_same),
