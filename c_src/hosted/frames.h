@@ -8,9 +8,10 @@
 /* Implement app_ops.message and .idle. */
 void inbound_message(struct hosted_client *c, enum frame_type type, struct slice payload);
 bool inbound_idle(struct hosted_client *c, uint32_t timeout_ms);
-/* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it. */
+/* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it.
+ * may_reply is false only if it cannot be a reply that the client waits for. */
 void frames_to_client(struct hosted_client *c, enum frame_type type, struct slice payload, struct shared_frames *shared,
-                      bool may_end);
+                      bool may_end, bool may_reply);
 
 /* Counts a message of the client against its window, and stops reading from the client when that is full. */
 void flow_take_credit(struct hosted_client *c, size_t len);

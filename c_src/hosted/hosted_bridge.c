@@ -201,7 +201,7 @@ static bool take_binary(struct hosted_client *c, struct slice message)
     bool is_binary = text.len && json_kind(text) == JSON_STRING &&
                      base64_decode(json_string_in(text, &client_part(c)->text), &bytes) == BG_OK;
     if (is_binary)
-        frames_to_client(c, FRAME_BINARY, buf_slice(&bytes), NULL, false);
+        frames_to_client(c, FRAME_BINARY, buf_slice(&bytes), NULL, false, true);
     buf_fini(&bytes);
     return is_binary;
 }
@@ -233,7 +233,7 @@ static bool take_messages(struct hosted_client *c, const struct poll_reply *repl
             continue;
         struct slice text =
             json_kind(message) == JSON_STRING ? json_string_in(message, &client_part(c)->text) : message;
-        frames_to_client(c, FRAME_TEXT, text, NULL, topics_may_end(text));
+        frames_to_client(c, FRAME_TEXT, text, NULL, topics_may_end(text), true);
     }
     return true;
 }

@@ -21,7 +21,9 @@ struct known_frame {
     struct shared_frames *shared; /* NULL while no client has them */
     enum frame_type type;
     bool may_end;
-    bool held; /* whether this batch has a reference to shared */
+    bool is_searched;
+    bool may_reply; /* valid once the frame is searched */
+    bool held;      /* whether this batch has a reference to shared */
 };
 
 struct known_frames {
@@ -90,6 +92,16 @@ static struct shared_frames *share(struct known_frames *known, struct known_fram
     return f->shared;
 }
 
+/* Clients with equal topics and refs get equal replies, which then come like a broadcast. So a broadcast is searched
+ * once, and not read for each client that waits for a reply. */
+static bool broadcast_may_reply(struct known_frame *f, struct slice payload)
+{
+    if (!f->is_searched)
+        f->may_reply = topics_may_reply(f->type == FRAME_BINARY, payload);
+    f->is_searched = true;
+    return f->may_reply;
+}
+
 static void deliver(struct known_frames *known, struct known_frame *f, struct exchange *x, bool repeated)
 {
     if (!x || !x->upgraded)
@@ -101,9 +113,11 @@ static void deliver(struct known_frames *known, struct known_frame *f, struct ex
         return;
     }
     bool shared = f->len >= (repeated ? SHARED_FROM : CLIENT_BUF_CHUNK);
+    bool may_reply = c->replies_due && (!repeated || broadcast_may_reply(f, payload));
     struct transports *all = c->transport->shared;
     transports_fan_out(all, repeated);
-    frames_to_client(c, f->type, payload, shared ? share(known, f, payload, c->transport) : NULL, f->may_end);
+    frames_to_client(c, f->type, payload, shared ? share(known, f, payload, c->transport) : NULL, f->may_end,
+                     may_reply);
     transports_fan_out(all, false);
 }
 

@@ -16,9 +16,9 @@ static void write_frame(struct transport *t, enum frame_type type, struct slice 
 }
 
 void frames_to_client(struct hosted_client *c, enum frame_type type, struct slice payload, struct shared_frames *shared,
-                      bool may_end)
+                      bool may_end, bool may_reply)
 {
-    bool may_be_reply = c->replies_due && (!c->transport->shared->fans_out || topics_may_reply(payload));
+    bool may_be_reply = c->replies_due && may_reply;
     bool watched = (may_end || c->joins_pending || c->heartbeat[0] || may_be_reply) && type < FRAME_CLOSE;
     bool is_taken = move_is_parting((enum move_state)c->state) && parting_take_frame(c, type, payload);
     bool is_shown = !watched || topics_watch(c, type == FRAME_BINARY, payload);

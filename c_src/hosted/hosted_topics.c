@@ -363,11 +363,12 @@ bool topics_may_end(struct slice frame)
            memmem(frame.ptr, frame.len, names[1].ptr, names[1].len);
 }
 
-bool topics_may_reply(struct slice frame)
+bool topics_may_reply(bool binary, struct slice frame)
 {
     static const struct slice name = SLICE_LIT("\"phx_reply\"");
-    enum { HEAD_BYTES = 256 };
-    return frame.len && memmem(frame.ptr, frame.len < HEAD_BYTES ? frame.len : HEAD_BYTES, name.ptr, name.len);
+    if (frame.len == 0)
+        return false;
+    return binary ? frame.ptr[0] == BINARY_KIND_REPLY : memmem(frame.ptr, frame.len, name.ptr, name.len) != NULL;
 }
 
 /* The kind is followed by the length of each name, and then by the names (P-031 to P-033). */

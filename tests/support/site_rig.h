@@ -235,7 +235,7 @@ static inline void exchange_frame(struct visit *v, bool is_clients, const char *
     site.edge.transports.fans_out = v->flow->shares_frames;
     v->transport.state = TRANSPORT_CLOSING; /* Nothing is written. */
     if (!is_clients)
-        frames_to_client(&v->client, FRAME_TEXT, slice_str(text), NULL, topics_may_end(slice_str(text)));
+        frames_to_client(&v->client, FRAME_TEXT, slice_str(text), NULL, topics_may_end(slice_str(text)), true);
     else if (topics_read_head(&v->client, false, slice_str(text), &f))
         topics_note(&v->client, &f, slice_str(text));
     v->transport.state = TRANSPORT_OPEN;

@@ -1,11 +1,13 @@
 /* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact
  * numbers. */
-#define RIG_CLIENTS 8
+#define RIG_CLIENTS 1100
 #include "fake_link.h"
 #include "hosted_rig.h"
+#include "thresholds.h"
 
 #define UPGRADE "GET /socket/websocket?a=100% HTTP/1.1\r\nHost: [::1]:81\r\nOrigin: HTTP://X\r\n\r\n"
 #define UPGRADED "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer'}}"
+#define UPGRADED_V1 "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V1.JSONSerializer'}}"
 #define JOIN(topic) "[\"1\",\"1\",\"" topic "\",\"phx_join\",{}]"
 #define REPLY(topic, status) "[\"1\",\"1\",\"" topic "\",\"phx_reply\",{\"response\":{},\"status\":\"" status "\"}]"
 #define LOST(topic) "[\"1\",\"1\",\"" topic "\",\"phx_error\",{\"reason\":\"channel_crash\"}]\n"
@@ -529,12 +531,14 @@ static void a_client_that_leaves_its_lost_topic_stays(void **state)
     assert_int_equal(ann->close_code, 0);
 }
 
-/* All clients have room:1 and feed:1, and lose their node. One moves in a second, and ann has just begun to. */
+enum { LOSERS = 8 };
+
+/* So many clients have room:1 and feed:1, and lose their node. One moves in a second, and ann has just begun to. */
 static void all_lose_their_node(void)
 {
-    handle_t ids[RIG_CLIENTS];
+    handle_t ids[LOSERS];
     rig.settings.rejoin_rate = 1;
-    for (unsigned i = 0; i < RIG_CLIENTS; i++) {
+    for (unsigned i = 0; i < LOSERS; i++) {
         ids[i] = connect_client(i);
         say(&rig.clients[i], JOIN("room:1"));
         say(&rig.clients[i], JOIN("feed:1"));
@@ -542,7 +546,7 @@ static void all_lose_their_node(void)
         tell_frame(ids[i], SLICE_LIT(REPLY("feed:1", "ok")));
         buf_reset(&rig.clients[i].heard);
     }
-    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+    for (unsigned i = 0; i < LOSERS; i++)
         tell(ids[i], "leaving");
     rig_turn(1);
     rig_turn(1);
@@ -553,7 +557,7 @@ static void a_client_is_told_five_seconds_before_its_turn_for_which_its_join_wai
 {
     (void)state;
     all_lose_their_node();
-    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+    for (unsigned i = 0; i < LOSERS; i++)
         expect_heard(&rig.clients[i], i <= 5 ? LOST("room:1") : "");
     rig_make_ready(wire);
     rig_turn(1);
@@ -681,6 +685,72 @@ static void without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay
     expect_heard(ann, "");
     for (unsigned i = 0; i < ARRAY_SIZE(ids); i++)
         assert_int_equal(rig.clients[i].close_code, i == 0 || i == 3 ? CLOSE_RESTART : 0);
+}
+
+/* Checks that the first so many clients are in that state, and no others. */
+static void expect_first_in(enum move_state state, size_t first, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if ((rig.clients[i].hosted->state == state) != (i < first))
+            fail_msg("client %zu of %zu has state %d, and the first %zu need %d", i, count,
+                     rig.clients[i].hosted->state, first, state);
+}
+
+/* So many clients have room:1, and lose their node. Returns how many of them one turn serves. */
+static size_t crowd_loses_its_node(size_t count, size_t at_once)
+{
+    assert_true(count <= RIG_CLIENTS);
+    rig.settings.rejoin_rate = 1000000;
+    for (unsigned i = 0; i < count; i++)
+        (void)connect_to(i, "room:1");
+    rig_link(wire, false);
+    return count < at_once ? count : at_once;
+}
+
+static void crowd_is_closed(size_t count, size_t at_once)
+{
+    rig.settings.on_node_loss = by_default;
+    const size_t in_first = crowd_loses_its_node(count, at_once);
+    rig_turn(1);
+    for (size_t i = 0; i < count; i++)
+        assert_int_equal(rig.clients[i].close_code, i < in_first ? CLOSE_RESTART : 0);
+    if (count > in_first + 1) /* The next in line leaves between two turns. */
+        rig_leave(&rig.clients[in_first]);
+    rig_turn(1);
+    for (size_t i = 0; i < count; i++)
+        assert_null(rig.clients[i].transport);
+}
+
+static void crowd_moves(size_t count, size_t at_once)
+{
+    const size_t in_first = crowd_loses_its_node(count, at_once);
+    rig_turn(1);
+    expect_first_in(CLIENT_QUEUED, in_first, count);
+    rig_turn(1);
+    expect_first_in(CLIENT_QUEUED, count, count);
+    rig_turn(1000000); /* phoenix.js's pause is over. */
+    expect_first_in(CLIENT_CONNECTING, in_first, count);
+    rig_turn(at_once); /* The pace is a client each microsecond. */
+    expect_first_in(CLIENT_CONNECTING, count, count);
+    rig_link(wire, true);
+    rig_make_ready(wire);
+    for (rig_turn(1); rig_node()->busy > 0; rig_turn(1))
+        tell(newest_id(), UPGRADED);
+    assert_int_equal(rig.metrics.value[METRIC_HOSTED_MOVES], count);
+    for (size_t i = 0; i < count; i++)
+        expect_heard(&rig.clients[i], LOST("room:1"));
+}
+
+/* */
+static void a_crowd_is_closed_or_moves_in_order_in_one_turn_and_in_several(void **state)
+{
+    const size_t at_once = threshold("c_src/hosted/hosted_move.c", "CLIENTS_AT_ONCE");
+    const size_t counts[] = {at_once, at_once + 1, at_once + 2 + draw_below(at_once - 1)};
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(counts); i++) {
+        (i % 2 ? crowd_moves : crowd_is_closed)(counts[i / 2], at_once);
+        teardown(state);
+        setup(state);
+    }
 }
 
 /* Absinthe's channels crash when Absinthe.Subscription stops, which is just before the endpoint does. */
@@ -981,6 +1051,56 @@ static void a_reply_is_awaited_until_it_comes_or_the_client_gives_up(void **stat
     assert_false(rig.ops->awaits_reply(ann->hosted));
 }
 
+/* ann and bob send the same join and push, and get the same replies. bob's come by their numbers, like broadcasts. */
+static void expect_shared_reply_noted(const char *const frames[3], const char *type, struct slice reply)
+{
+    handle_t ids[2];
+    for (unsigned i = 0; i < 2; i++) {
+        rig_request(i, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
+        ids[i] = newest_id();
+        tell(ids[i], frames[0][0] == '[' ? UPGRADED : UPGRADED_V1);
+        say(&rig.clients[i], frames[0]);
+        tell_frame(ids[i], slice_str(frames[1]));
+        say(&rig.clients[i], frames[2]);
+        assert_true(rig.ops->awaits_reply(rig.clients[i].hosted));
+    }
+    tell_item(ids[0], type, &reply);
+    assert_false(rig.ops->awaits_reply(ann->hosted));
+    tell(ids[1], "2");
+    assert_false(rig.ops->awaits_reply(bob->hosted));
+}
+
+#define TEN(text) text text text text text text text text text text
+#define LONG_NAME TEN(TEN("abc"))
+
+/* P-085 */
+static void a_shared_reply_is_noted_behind_a_long_topic(void **state)
+{
+    static const char *const frames[] = {JOIN(LONG_NAME), REPLY(LONG_NAME, "ok"),
+                                         "[\"1\",\"2\",\"" LONG_NAME "\",\"e\",{}]"};
+    (void)state;
+    expect_shared_reply_noted(frames, "text", SLICE_LIT("[\"1\",\"2\",\"" LONG_NAME "\",\"phx_reply\",{}]"));
+}
+
+#define V1(ref, event, payload) "{\"ref\":\"" ref "\",\"payload\":" payload ",\"topic\":\"a\",\"event\":\"" event "\"}"
+
+/* P-085: since OTP 26, the keys of V1 may come in any order. */
+static void a_shared_reply_is_noted_behind_a_long_payload(void **state)
+{
+    static const char *const frames[] = {V1("1", "phx_join", "{}"), V1("1", "phx_reply", "{\"status\":\"ok\"}"),
+                                         V1("2", "e", "{}")};
+    (void)state;
+    expect_shared_reply_noted(frames, "text", SLICE_LIT(V1("2", "phx_reply", "{\"response\":\"" LONG_NAME "\"}")));
+}
+
+/* P-085 */
+static void a_shared_binary_reply_is_noted(void **state)
+{
+    static const char *const frames[] = {JOIN("a"), REPLY("a", "ok"), "[\"1\",\"2\",\"a\",\"e\",{}]"};
+    (void)state;
+    expect_shared_reply_noted(frames, "binary", SLICE_LIT("\1\1\1\1\00212aokbytes"));
+}
+
 /* P-085 */
 static void a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent_channel(void **state)
 {
@@ -1031,6 +1151,7 @@ int main(void)
         TEST(a_move_without_a_node_does_not_hold_a_drain),
         TEST(the_joins_of_the_first_second_keep_the_pace),
         TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
+        TEST(a_crowd_is_closed_or_moves_in_order_in_one_turn_and_in_several),
         TEST(a_client_whose_only_channel_has_crashed_is_closed_too),
         TEST(a_first_join_is_held_until_the_old_application_has_ended),
         TEST(a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop),
@@ -1042,6 +1163,9 @@ int main(void)
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
         TEST(a_response_keeps_its_headers_unless_one_would_split_it),
         TEST(a_reply_is_awaited_until_it_comes_or_the_client_gives_up),
+        TEST(a_shared_reply_is_noted_behind_a_long_topic),
+        TEST(a_shared_reply_is_noted_behind_a_long_payload),
+        TEST(a_shared_binary_reply_is_noted),
         TEST(a_client_that_is_told_to_leave_joins_no_more_and_waits_for_no_silent_channel),
         TEST(an_upgrade_without_a_handshake_is_refused),
         TEST(an_admission_without_an_answer_gets_503),
