@@ -112,7 +112,7 @@ it("no answer goes out without its after hook; each is counted, and a few are lo
   const lines = gateway.lines.slice(from).filter((line) => /after_execute failed.*Gateway.Hooks:audit/.test(line));
   assert.ok(lines.length > 0 && lines.length < EACH, `${lines.length} lines`);
   await gateway.waitLine(/after_execute failed.*hook="Elixir.Shop:crash".*RuntimeError/);
-  await gateway.waitLine(/the answer is withheld.*hook="Elixir.Shop:crash".*end it with :ok/);
+  await gateway.waitLine(/the answer is withheld.*hook="Elixir.Shop:crash".*return the response/);
   await gateway.waitLine(/refused, since its after_execute cannot run.*hook="Elixir.Gateway.Hooks:audit"/);
 
   const later = await (await Conn.open(gateway)).join();
