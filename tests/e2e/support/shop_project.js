@@ -34,9 +34,10 @@ async function compileShop(run) {
   fs.cpSync(path.join(ROOT, "tests/data/generated_schemas/lib"), path.join(project, "lib"), { recursive: true });
   fs.cpSync(path.join(ROOT, "tests/generated_app/lib/shop/accounts.ex"), path.join(project, "lib/shop/accounts.ex"));
   if (!process.env.PHOENIX_APP) write(project, "lib/json.ex", JSON_STAND_IN);
+  const entry = dependency(project, "runtime: true"); // Otherwise each service takes a second to compile its copies.
   write(project, "mix.exs", `defmodule Shop.MixProject do
     use Mix.Project
-    def project, do: [app: :shop, version: "0.1.0", test_coverage: [summary: false], deps: [${dependency(project)}]]
+    def project, do: [app: :shop, version: "0.1.0", test_coverage: [summary: false], deps: [${entry}]]
     def application, do: [extra_applications: [:logger]]
   end`);
   // No epmd has this port. The variables would lead another gateway astray.

@@ -52,4 +52,39 @@ defmodule HomeTest do
     for option <- [runtime: false, app: false, optional: true],
         do: assert(in_project(folder, {:beamgate, "~> 1.0", [option]}, needs_copies))
   end
+
+  @left_out {:beamgate, "~> 1.0", runtime: false}
+
+  test "F-223: a service whose release may lack the package calls none of its modules", %{tmp_dir: folder} do
+    source = """
+    defmodule Alone do
+      use Beamgate.Service, name: "alone"
+      @spec rows(Date.t()) :: Enumerable.t(map)
+      @expose allow: {:callback, {Kernel, :is_map, []}}, fields: [:x]
+      def rows(day), do: [%{x: day}]
+      @spec count() :: integer
+      @expose allow: :anyone, live: {Node, :alive?}
+      def count, do: 1
+    end
+    """
+
+    modules = in_project(folder, @left_out, fn -> Code.compile_string(source) end)
+    runtime = Path.wildcard("vendor/beamgate/erl_src/lib/beamgate/service/runtime/*.ex")
+    assert length(modules) == 1 + length(runtime)
+
+    for {_, beam} <- modules do
+      {:ok, {_, [atoms: atoms, imports: imports]}} = :beam_lib.chunks(beam, [:atoms, :imports])
+      # FunConfigs, requests and responses are maps with the name of a struct, which needs no such module.
+      structs = for name <- [FunConfig, Request, Response], do: Module.concat(PhoenixGenApi.Structs, name)
+      named = for {_, atom} <- atoms, atom not in structs, do: atom
+      called = for {callee, _, _} <- imports, do: callee
+      assert Enum.filter(named ++ called, &("#{&1}" =~ ~r/^Elixir\.(Beamgate\.Service\.|Mix|PhoenixGenApi)/)) == []
+    end
+  end
+
+  test "an upload needs the package in the release", %{tmp_dir: folder} do
+    source = service("Uploads", "Plug.Upload.t()")
+    error = assert_raise CompileError, fn -> in_project(folder, @left_out, fn -> Code.compile_string(source) end) end
+    assert {error.line, error.description =~ "list it without runtime: false"} == {5, true}
+  end
 end
