@@ -70,10 +70,12 @@ UNIT_LD := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld)
 $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
 
-# These tests count calls, or lead the clock.
+# These tests count calls, change their results, or lead the clock.
 $(BUILD)/unit/acme/test_acme: LDFLAGS_ALL += -Wl,--wrap=acme_sign
 $(BUILD)/unit/codec/tls/test_tls: LDFLAGS_ALL += -Wl,--wrap=send
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
+$(BUILD)/unit/hosted/test_hosted: LDFLAGS_ALL += -Wl,--wrap=app_has_successor
+$(BUILD)/unit/ops/rpc/test_rpc_api: LDFLAGS_ALL += -Wl,--wrap=rpc_later_answer
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=watches_change
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/net/test_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us

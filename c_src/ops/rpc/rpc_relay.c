@@ -116,6 +116,7 @@ struct group_info {
     struct list node;
     struct relay_api *api;
     handle_t waiter;
+    handle_t group; /* whose members `out` has so far */
     struct timer timer;
     struct term_list_mark members;
     uint32_t at; /* in the table of all members */
@@ -148,12 +149,33 @@ static bool put_members(struct relay *r, const struct relay_group *g, uint32_t *
     return true;
 }
 
+static void put_info_begin(const struct relay_group *g, struct term_list_mark *members, struct buf *out)
+{
+    term_put_tagged(out, "ok", 2);
+    relay_put_info_head(g, out);
+    *members = term_map_open(out);
+}
+
+/* Another group may have taken the id since the last turn. Its members must not follow those of the old one: a user of
+ * both would be a repeated key, which the caller's node cannot decode. */
+static void follow_group(struct group_info *i, const struct relay_group *g)
+{
+    if (g->self == i->group)
+        return;
+    i->group = g->self;
+    i->at = 0;
+    buf_reset(&i->out);
+    put_info_begin(g, &i->members, &i->out);
+}
+
 static void on_next_members(struct timer *t)
 {
     enum { AT_ONCE = 500 };
     struct group_info *i = container_of(t, struct group_info, timer);
     struct relay *r = rules(i->api);
     const struct relay_group *g = relay_group(r, slice_make(i->id, i->len));
+    if (g)
+        follow_group(i, g);
     if (g && buf_ok(&i->out) && put_members(r, g, &i->at, AT_ONCE, &i->members, &i->out) &&
         timer_arm_in(i->api->timers, t, 0) == BG_OK)
         return;
@@ -175,13 +197,6 @@ static void on_info_unwanted(void *owner, handle_t waiter)
     info_free(owner);
 }
 
-static void put_info_begin(const struct relay_group *g, struct term_list_mark *members, struct buf *out)
-{
-    term_put_tagged(out, "ok", 2);
-    relay_put_info_head(g, out);
-    *members = term_map_open(out);
-}
-
 static enum rpc_outcome info_later(struct relay_api *a, const struct rpc_call *call, const struct relay_group *g,
                                    struct buf *out)
 {
@@ -200,7 +215,6 @@ static enum rpc_outcome info_later(struct relay_api *a, const struct rpc_call *c
         return RPC_EXIT;
     }
     list_append(&a->infos, &i->node);
-    put_info_begin(g, &i->members, &i->out);
     (void)timer_arm_in(a->timers, &i->timer, 0);
     return RPC_LATER;
 }

@@ -8,6 +8,7 @@
 #include "c_src/server/server_state.h"
 #include "base/log.h"
 #include "term_text.h"
+#include "thresholds.h"
 
 #define LIBRARY "Elixir.PhoenixGenApi"
 #define FUN \
@@ -479,6 +480,105 @@ static void every_function_with_arguments_has_a_row(void **state)
     assert_int_equal(missing, 0);
 }
 
+/* ---- the members of a large group ---- */
+
+static bool is_answered;
+
+void __real_rpc_later_answer(struct rpc_later *rl, handle_t waiter, enum rpc_outcome outcome, struct slice value);
+void __wrap_rpc_later_answer(struct rpc_later *rl, handle_t waiter, enum rpc_outcome outcome, struct slice value);
+
+/* Leaves a late answer in `out`, like one that comes at once. */
+void __wrap_rpc_later_answer(struct rpc_later *rl, handle_t waiter, enum rpc_outcome outcome, struct slice value)
+{
+    is_answered = true;
+    buf_reset(&out);
+    buf_add_slice(&out, value);
+    __real_rpc_later_answer(rl, waiter, outcome, value);
+}
+
+static enum rpc_outcome call_relay(const char *function, const char *list, enum rpc_shape shape)
+{
+    bool known;
+    buf_reset(&term);
+    return run(SLICE_LIT(LIBRARY ".Relay"), slice_str(function), term_of(&term, list), shape, &known);
+}
+
+static void create_group_of(size_t members)
+{
+    char list[64];
+    call_relay("delete_group", "[\"large\"]", RPC_SHAPE_NOW);
+    call_relay("create_group", "[\"large\", :public, \"0\", nil]", RPC_SHAPE_NOW);
+    for (size_t i = 1; i < members; i++) {
+        (void)snprintf(list, sizeof(list), "[\"large\", \"%zu\", nil]", i);
+        call_relay("join_group", list, RPC_SHAPE_NOW);
+    }
+}
+
+static void turn(void)
+{
+    timers_run(&server->timers, server->timers.now_us + 1, 0);
+}
+
+/* Returns whether the answer comes in a later turn. */
+static bool ask_for_group(void)
+{
+    is_answered = call_relay("get_group_info", "[\"large\"]", RPC_SHAPE_CAST) != RPC_LATER;
+    return !is_answered;
+}
+
+/* Checks that the answer names the users from "0" on, each once: a node cannot decode a map that repeats a key. */
+static void expect_members(size_t count)
+{
+    struct slice info, members, user;
+    uint32_t n;
+    for (int turns = 0; !is_answered; turns++, turn())
+        assert_true(turns < 100);
+    struct term_reader r = term_reader(buf_slice(&out));
+    assert_int_equal(term_read_tuple(&r, &n), BG_OK);
+    assert_int_equal(term_skip(&r, &info), BG_OK);
+    assert_int_equal(term_skip(&r, &info), BG_OK);
+    assert_true(term_map_get(info, "members", &members));
+    r = term_reader(members);
+    assert_int_equal(term_read_map(&r, &n), BG_OK);
+    assert_int_equal(n, count);
+    bool *seen = calloc(count, sizeof(*seen));
+    for (char text[16]; n > 0; n--) {
+        assert_int_equal(term_read_binary(&r, &user), BG_OK);
+        assert_int_equal(term_skip(&r, &info), BG_OK);
+        slice_cstr(user, text, sizeof(text));
+        const size_t i = strtoul(text, NULL, 10);
+        assert_true(i < count && !seen[i]);
+        seen[i] = true;
+    }
+    free(seen);
+}
+
+#define RELAY_SOURCE "c_src/ops/rpc/rpc_relay.c"
+
+/* */
+static void a_group_s_members_are_listed_at_once_and_in_several_turns(void **state)
+{
+    const size_t most = threshold(RELAY_SOURCE, "MEMBERS_NOW_MAX"), step = threshold(RELAY_SOURCE, "AT_ONCE");
+    const size_t counts[] = {most, most + 1, draw_near(most + step, 1)};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(counts); i++) {
+        create_group_of(counts[i]);
+        assert_int_equal(ask_for_group(), counts[i] > most);
+        expect_members(counts[i]);
+    }
+}
+
+/* */
+static void a_group_that_is_created_anew_between_two_turns_is_not_mixed_with_the_old_one(void **state)
+{
+    (void)state;
+    create_group_of(threshold(RELAY_SOURCE, "MEMBERS_NOW_MAX") + 1);
+    assert_true(ask_for_group());
+    turn();
+    create_group_of(3);
+    expect_members(3);
+}
+
 /* ---- terms of any shape ---- */
 
 static void put_deep(struct buf *b)
@@ -669,6 +769,8 @@ int main(void)
         TEST(functions_without_arguments_return),
         TEST(terms_of_any_shape_end_every_function_as_functions_end),
         TEST(argument_lists_of_any_shape_are_badarg_or_undef),
+        TEST(a_group_s_members_are_listed_at_once_and_in_several_turns),
+        TEST(a_group_that_is_created_anew_between_two_turns_is_not_mixed_with_the_old_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
