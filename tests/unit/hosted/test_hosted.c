@@ -4,6 +4,8 @@
 #include "fake_link.h"
 #include "hosted_rig.h"
 #include "thresholds.h"
+#include "c_src/hosted/move.h"
+#include "c_src/hosted/topics.h"
 
 #define UPGRADE "GET /socket/websocket?a=100% HTTP/1.1\r\nHost: [::1]:81\r\nOrigin: HTTP://X\r\n\r\n"
 #define UPGRADED "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer'}}"
@@ -753,6 +755,98 @@ static void a_crowd_is_closed_or_moves_in_order_in_one_turn_and_in_several(void 
     }
 }
 
+/* The rig has one node, so its successor is only claimed. */
+static bool claims_successor;
+
+bool __real_app_has_successor(const struct hosted_path *host);
+bool __wrap_app_has_successor(const struct hosted_path *host);
+
+bool __wrap_app_has_successor(const struct hosted_path *host)
+{
+    return claims_successor || __real_app_has_successor(host);
+}
+
+/* The node of so many clients stops. If its successor comes late, they have missed their turns. */
+static void crowd_parts(size_t count, size_t at_once, bool is_late)
+{
+    const enum move_state served = is_late ? CLIENT_DRAINING : CLIENT_AWAITING_REJOIN;
+    assert_true(count <= RIG_CLIENTS);
+    for (unsigned i = 0; i < count; i++)
+        (void)connect_to(i, "room:1");
+    (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &(struct hosted_wait){.timeout_ms = 60000});
+    while (is_late && rig.timers.now_us < rig_node()->stop->turns_end_us)
+        pass_seconds(1, 0);
+    expect_first_in(CLIENT_AWAITING_TURN, count, count);
+    claims_successor = true;
+    rig_turn(10000);
+    expect_first_in(served, at_once, count);
+    const size_t leaver = count > at_once + 1 ? at_once : count; /* The next in line leaves between two turns. */
+    if (leaver < count)
+        rig_leave(&rig.clients[leaver]);
+    rig_turn(1);
+    claims_successor = false;
+    for (size_t i = 0; i < count; i++) {
+        if (i == leaver)
+            continue;
+        assert_int_equal(rig.clients[i].hosted->state, served);
+        expect_heard(&rig.clients[i], is_late ? "" : LOST("room:1"));
+    }
+}
+
+/* H-7200 */
+static void a_stopping_node_s_crowd_gets_or_misses_its_turns_in_one_tick_and_in_several(void **state)
+{
+    const size_t at_once = threshold("c_src/hosted/hosted_stop.c", "CLIENTS_AT_ONCE");
+    const size_t counts[] = {at_once, at_once + 1, at_once + 2 + draw_below(at_once - 1)};
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(counts); i++) {
+        crowd_parts(counts[i / 2], at_once, i % 2);
+        teardown(state);
+        setup(state);
+    }
+}
+
+/* Writes a frame of V1 or V2 whose topic has so many bytes. In V1 the event comes first, far from the frame's end. */
+static struct slice frame_of(struct buf *out, bool is_v1, size_t topic_len, const char *event, const char *payload)
+{
+    buf_reset(out);
+    if (is_v1)
+        buf_printf(out, "{\"event\":\"%s\",\"join_ref\":\"1\",\"payload\":%s,\"ref\":\"1\",\"topic\":\"%0*d\"}", event,
+                   payload, (int)topic_len, 0);
+    else
+        buf_printf(out, "[\"1\",\"1\",\"%0*d\",\"%s\",%s]", (int)topic_len, 0, event, payload);
+    return buf_slice(out);
+}
+
+/* Only short frames are searched for an end, and of V2 only the tail. That must do for every topic that is followed. */
+static void a_channel_s_end_is_noted_behind_a_topic_of_any_length(void **state)
+{
+    static const char source[] = "c_src/hosted/hosted_topics.c";
+    static const char *const ends[][2] = {{"phx_close", "{}"}, {"phx_error", "{\"reason\":\"channel_crash\"}"}};
+    const size_t tail = threshold(source, "V2_TAIL");
+    const size_t longest = threshold(source, "NAME_MAX_BYTES") - strlen("\"1\"\"1\"\"\"");
+    struct buf frame = {0};
+    (void)state;
+    for (unsigned is_v1 = 0; is_v1 < 2; is_v1++) {
+        const struct rig_client *c = &rig.clients[is_v1];
+        rig_request(is_v1, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
+        const handle_t id = newest_id();
+        tell(id, is_v1 ? UPGRADED_V1 : UPGRADED);
+        for (size_t i = 0; i < 2 * (tail + 1); i++) {
+            const size_t len = i / 2 ? i / 2 : longest;
+            rig.ops->message(c->hosted, FRAME_TEXT, frame_of(&frame, is_v1, len, "phx_join", "{}"));
+            tell_frame(id, frame_of(&frame, is_v1, len, "phx_reply", "{\"status\":\"ok\"}"));
+            assert_int_equal(hosted_topics(rig.h), 1);
+            tell_frame(id, frame_of(&frame, is_v1, len, ends[i % 2][0], ends[i % 2][1]));
+            assert_int_equal(hosted_topics(rig.h), 0);
+        }
+    }
+    const size_t searched = threshold(source, "END_FRAME_MAX");
+    const size_t fitting = searched - frame_of(&frame, false, 1, "phx_close", "{}").len + 1;
+    assert_true(topics_may_end(frame_of(&frame, false, fitting, "phx_close", "{}")));
+    assert_false(topics_may_end(frame_of(&frame, false, fitting + 1, "phx_close", "{}")));
+    buf_fini(&frame);
+}
+
 /* Absinthe's channels crash when Absinthe.Subscription stops, which is just before the endpoint does. */
 static void a_client_whose_only_channel_has_crashed_is_closed_too(void **state)
 {
@@ -1152,6 +1246,8 @@ int main(void)
         TEST(the_joins_of_the_first_second_keep_the_pace),
         TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
         TEST(a_crowd_is_closed_or_moves_in_order_in_one_turn_and_in_several),
+        TEST(a_stopping_node_s_crowd_gets_or_misses_its_turns_in_one_tick_and_in_several),
+        TEST(a_channel_s_end_is_noted_behind_a_topic_of_any_length),
         TEST(a_client_whose_only_channel_has_crashed_is_closed_too),
         TEST(a_first_join_is_held_until_the_old_application_has_ended),
         TEST(a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop),

@@ -3,6 +3,7 @@
 
 #include "fake_world.h"
 #include "functions/request/request_load.h"
+#include "thresholds.h"
 
 #define ASK(type, id) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"}"
 
@@ -640,6 +641,47 @@ static void results_and_new_calls_wait_for_a_full_client_in_order(void **state)
     assert_int_equal(world.calls, 3);
 }
 
+static void unbounded(struct gateway_options *o)
+{
+    adjust(o);
+    o->set.max_in_flight = FAKE_FRAMES;
+    o->set.max_kept_bytes = 1 << 24;
+}
+
+/* So many calls wait for a full client. Checks that they start in order, and at most at_once in a turn. */
+static void expect_resumed(size_t count, size_t at_once)
+{
+    enum { FRAMES_EACH = 2 }; /* the response and the reply */
+    char text[128];
+    begin(unbounded);
+    is_full = true;
+    for (size_t i = 0; i < count; i++) {
+        (void)snprintf(text, sizeof(text), ASK("unknown", "%zu"), i);
+        ask(1, text);
+    }
+    assert_int_equal(world.frames, 0);
+    is_full = false;
+    pass_ms(5);
+    assert_int_equal(world.frames, FRAMES_EACH * at_once);
+    timers_run(&world.timers, world.timers.now_us + 1, 0);
+    assert_int_equal(world.frames, FRAMES_EACH * count);
+    for (uint32_t i = 0; i < count; i++) {
+        (void)snprintf(text, sizeof(text), "\"request_id\":\"%u\"", i);
+        assert_true(frame_has(FRAMES_EACH * i, text));
+    }
+}
+
+static void calls_for_a_full_client_go_on_in_order_in_one_turn_and_in_several(void **state)
+{
+    const size_t at_once = threshold("c_src/functions/request/quotas/request_pace.c", "TURN_REQUESTS");
+    const size_t counts[] = {at_once, at_once + 1, at_once + 2 + draw_below(at_once - 1)};
+    for (size_t i = 0; i < ARRAY_SIZE(counts); i++) {
+        if (i > 0)
+            finish(state);
+        expect_resumed(counts[i], at_once);
+    }
+}
+
 static void a_result_that_waits_gives_its_place_back(void **state)
 {
     (void)state;
@@ -751,6 +793,7 @@ int main(void)
         TEST(a_killed_call_counts_no_longer),
         TEST(a_stopped_stream_keeps_its_place_until_its_call_returns),
         TEST(results_and_new_calls_wait_for_a_full_client_in_order),
+        TEST(calls_for_a_full_client_go_on_in_order_in_one_turn_and_in_several),
         TEST(a_result_that_waits_gives_its_place_back),
         TEST(another_of_its_nodes_encodes_a_result_that_has_waited),
         TEST(so_does_the_node_that_has_replaced_them),

@@ -3,6 +3,7 @@
 
 #include "functions/rules/fun_config.h"
 #include "term_text.h"
+#include "thresholds.h"
 
 static struct buf scratch;
 static struct fun_config_reasons why;
@@ -695,6 +696,33 @@ static void arguments_are_sorted_and_found(void **state)
     fun_config_unref(fc);
 }
 
+/* E-102: the names differ in length, case and sign bit, and each begins with a text that is no name. */
+static void arguments_are_found_among_few_and_among_many(void **state)
+{
+    static const char *const stems[] = {"b", "\303\244", "aaa", "B", "_"};
+    const size_t few = threshold("c_src/functions/rules/arg_spec.c", "FEW");
+    char name[16];
+    (void)state;
+    for (size_t count = few - 1; count <= 2 * few + 1; count++) {
+        struct buf types = {0};
+        for (size_t i = 0; i < count; i++)
+            buf_printf(&types, "%s\"%s%zux\" => :num", i ? ", " : "%{", stems[i % ARRAY_SIZE(stems)], i);
+        buf_add(&types, "}", 2);
+        struct fun_config *fc = ACCEPT("arg_types", (const char *)types.data, "arg_orders", ":map");
+        for (size_t i = 0; i < count; i++) {
+            uint32_t at = 0;
+            size_t len = (size_t)snprintf(name, sizeof(name), "%s%zux", stems[i % ARRAY_SIZE(stems)], i);
+            const struct arg_spec *found = fun_config_arg(fc, slice_str(name), &at);
+            assert_ptr_equal(found, &fc->args[at]);
+            assert_slice_is(found->name, name);
+            assert_null(fun_config_arg(fc, slice_make(name, len - 1), NULL));
+            assert_null(fun_config_arg(fc, slice_make(name, len + 1), NULL));
+        }
+        fun_config_unref(fc);
+        buf_fini(&types);
+    }
+}
+
 /* F-011, F-012, E-053 want, E-060 want, K-031 want. */
 static void permissions(void **state)
 {
@@ -841,6 +869,7 @@ int main(void)
         TEST(keyword_specs_give_options),
         TEST(bad_specs_are_told_by_name),
         TEST(arguments_are_sorted_and_found),
+        TEST(arguments_are_found_among_few_and_among_many),
         TEST(permissions),
         TEST(retries),
         TEST(hooks_and_flags),

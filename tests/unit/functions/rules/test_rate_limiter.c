@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "functions/rules/rate_limiter.h"
+#include "thresholds.h"
 
 enum { MiB = 1024 * 1024 };
 
@@ -733,6 +734,39 @@ static void without_fail_open_a_full_limiter_refuses_new_values_and_keeps_the_kn
     assert_in_range(rate_limiter_bytes(rl), 1, RATE_BYTES_MIN);
 }
 
+/* E-077: the search goes round the limits, of which only the last has counters. A few large ones fill the room. */
+static void what_has_expired_makes_room_among_few_limits_and_among_many(void **state)
+{
+    static char user[8000], names[100][8];
+    struct rate_limit api[ARRAY_SIZE(names)];
+    const size_t few = threshold("c_src/functions/rules/rate_limiter.c", "FEW");
+    const size_t counts[] = {few, few + 1, 2 * few + 1 + draw_below(few)};
+    (void)state;
+    memset(user, 'u', sizeof(user) - 1);
+    for (size_t k = 0; k < ARRAY_SIZE(counts); k++) {
+        const size_t count = counts[k];
+        size_t held = 0;
+        assert_true(count <= ARRAY_SIZE(api));
+        for (size_t i = 0; i < count; i++) {
+            (void)snprintf(names[i], sizeof(names[i]), "f%02u", (unsigned)i % 100);
+            api[i] = (struct rate_limit){{SLICE_LIT("svc"), slice_str(names[i])}, USER, 1, 1000, false};
+        }
+        limiter_again(RATE_BYTES_MIN, false);
+        set_api(api, count);
+        do
+            user[held++] = 'a';
+        while (ask_as(1000, user, names[count - 1]) == RATE_ALLOWED);
+        for (size_t i = 1; i < held; i++) {
+            user[i] = 'b';
+            assert_int_equal(ask_as(2000, user, names[count - 1]), RATE_ALLOWED);
+        }
+        user[0] = 'b';
+        assert_int_equal(ask_as(2000, user, names[count - 1]), RATE_UNAVAILABLE);
+        assert_int_equal(metrics.value[METRIC_RATE_LIMIT_EVICTED], 0);
+        memset(user, 'u', held);
+    }
+}
+
 static void counters_of_a_removed_limit_make_room_at_once(void **state)
 {
     (void)state;
@@ -818,6 +852,7 @@ int main(void)
         T(a_value_that_is_used_outlives_a_flood),
         T(many_limits_cost_a_flood_no_more_than_a_few),
         T(without_fail_open_a_full_limiter_refuses_new_values_and_keeps_the_known),
+        T(what_has_expired_makes_room_among_few_limits_and_among_many),
         T(counters_of_a_removed_limit_make_room_at_once),
         T(a_value_that_could_never_fit_is_an_error_of_the_limiter),
         T(rings_grow_inside_the_bound_too),
