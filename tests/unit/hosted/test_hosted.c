@@ -1,11 +1,11 @@
 /* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact
  * numbers. */
 #define RIG_CLIENTS 1100
+#include "c_src/hosted/move.h"
+#include "c_src/hosted/topics.h"
 #include "fake_link.h"
 #include "hosted_rig.h"
 #include "thresholds.h"
-#include "c_src/hosted/move.h"
-#include "c_src/hosted/topics.h"
 
 #define UPGRADE "GET /socket/websocket?a=100% HTTP/1.1\r\nHost: [::1]:81\r\nOrigin: HTTP://X\r\n\r\n"
 #define UPGRADED "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer'}}"
