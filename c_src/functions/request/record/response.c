@@ -30,9 +30,14 @@ struct slice response_put_details(struct buf *out, struct slice details)
     }
     buf_putc(out, '{');
     json_iter_init(&it, details);
-    for (unsigned count = 0; json_iter_next(&it, &key, &value);)
-        if (value.ptr != issues.ptr)
-            buf_printf(out, "%s%.*s:%.*s", count++ ? "," : "", (int)key.len, key.ptr, (int)value.len, value.ptr);
+    for (unsigned count = 0; json_iter_next(&it, &key, &value);) {
+        if (value.ptr == issues.ptr)
+            continue;
+        buf_puts(out, count++ ? "," : "");
+        buf_add_slice(out, key);
+        buf_putc(out, ':');
+        buf_add_slice(out, value);
+    }
     buf_putc(out, '}');
     return issues;
 }
