@@ -7,19 +7,42 @@
 
 enum { PATTERN_DEPTH_MAX = 8, SMALL_INTEGER_TAG = 97 };
 
+enum member { KIND, ITEMS, FIELDS, REQUIRED, NAMES, MIN, MAX, KEYS, VALUES, MEMBERS };
+
+/* One alternative of a type. A member that it lacks is empty. */
+struct pattern {
+    struct slice member[MEMBERS];
+};
+
 /* One term that is tried against one alternative after another. */
 struct trial {
     struct slice term;
     struct json_iter untried; /* the alternatives after the present one */
-    struct slice pattern;     /* the present alternative */
+    struct pattern pattern;   /* the present alternative */
     struct term_reader parts; /* the parts of the term that are still to match */
     uint64_t parts_left;      /* their number, with a map's keys and values counted apart */
     uint8_t byte[2];          /* the present element of a list of bytes, as a term */
 };
 
-static struct slice member(struct slice json, const char *name)
+/* Reads all members in one pass, since each search for one would skip the types of all parts again. */
+static void read_pattern(struct slice json, struct pattern *pattern)
 {
-    return json_kind(json) == JSON_OBJECT ? json_member(json, slice_str(name)) : SLICE_NONE;
+    static const struct slice names[MEMBERS] = {
+        [KIND] = SLICE_LIT("kind"),         [ITEMS] = SLICE_LIT("items"), [FIELDS] = SLICE_LIT("fields"),
+        [REQUIRED] = SLICE_LIT("required"), [NAMES] = SLICE_LIT("names"), [MIN] = SLICE_LIT("min"),
+        [MAX] = SLICE_LIT("max"),           [KEYS] = SLICE_LIT("keys"),   [VALUES] = SLICE_LIT("values")};
+    struct json_iter it;
+    struct slice key, value;
+    *pattern = (struct pattern){0};
+    if (json_kind(json) != JSON_OBJECT)
+        return;
+    for (json_iter_init(&it, json); json_iter_next(&it, &key, &value);) {
+        unsigned i = 0;
+        while (i < MEMBERS && !json_string_is(key, names[i]))
+            i++;
+        if (i < MEMBERS && !pattern->member[i].len)
+            pattern->member[i] = value;
+    }
 }
 
 static struct json_iter items_of(struct slice json)
@@ -29,15 +52,15 @@ static struct json_iter items_of(struct slice json)
     return it;
 }
 
-static bool has_kind(struct slice pattern, const char *name)
+static bool has_kind(const struct pattern *pattern, const char *name)
 {
-    const struct slice kind = member(pattern, "kind");
+    const struct slice kind = pattern->member[KIND];
     return json_kind(kind) == JSON_STRING && json_string_is(kind, slice_str(name));
 }
 
-static bool is_named(struct slice pattern, struct slice atom)
+static bool is_named(const struct pattern *pattern, struct slice atom)
 {
-    const struct slice names = member(pattern, "names");
+    const struct slice names = pattern->member[NAMES];
     struct slice key, name, text;
     if (!term_as_atom(atom, &text))
         return false;
@@ -48,19 +71,19 @@ static bool is_named(struct slice pattern, struct slice atom)
 }
 
 /* NAN is within no bound. */
-static bool is_within(struct slice pattern, double value)
+static bool is_within(const struct pattern *pattern, double value)
 {
-    const struct slice min = member(pattern, "min"), max = member(pattern, "max");
+    const struct slice min = pattern->member[MIN], max = pattern->member[MAX];
     return (!min.len || (json_kind(min) == JSON_NUMBER && value >= json_number_double(min))) &&
            (!max.len || (json_kind(max) == JSON_NUMBER && value <= json_number_double(max)));
 }
 
-static bool has_required(struct slice pattern, struct slice map)
+static bool has_required(const struct pattern *pattern, struct slice map)
 {
     struct slice key, name, value;
     struct buf room = {0};
     bool has_all = true;
-    for (struct json_iter it = items_of(member(pattern, "required")); has_all && json_iter_next(&it, &key, &name);)
+    for (struct json_iter it = items_of(pattern->member[REQUIRED]); has_all && json_iter_next(&it, &key, &name);)
         has_all = json_kind(name) == JSON_STRING && term_map_find(map, json_string_in(name, &room), &value);
     buf_fini(&room);
     return has_all;
@@ -71,11 +94,11 @@ static bool open_map(struct trial *t)
     struct slice module;
     uint32_t pairs;
     if (term_map_get(t->term, "__struct__", &module))
-        return has_kind(t->pattern, "struct") && is_named(t->pattern, module);
-    if (!has_kind(t->pattern, "map") || term_read_map(&t->parts, &pairs) != BG_OK)
+        return has_kind(&t->pattern, "struct") && is_named(&t->pattern, module);
+    if (!has_kind(&t->pattern, "map") || term_read_map(&t->parts, &pairs) != BG_OK)
         return false;
     t->parts_left = (uint64_t)pairs * 2;
-    return has_required(t->pattern, t->term);
+    return has_required(&t->pattern, t->term);
 }
 
 static bool open_list(struct trial *t)
@@ -88,7 +111,7 @@ static bool open_list(struct trial *t)
     } else if (term_read_list(&t->parts, &count) == BG_OK) {
         t->parts_left = count;
     }
-    return has_kind(t->pattern, "list") && is_within(t->pattern, (double)t->parts_left);
+    return has_kind(&t->pattern, "list") && is_within(&t->pattern, (double)t->parts_left);
 }
 
 /* Goes to the first part of the term. Returns false if the present alternative fails whatever the parts are. */
@@ -100,16 +123,16 @@ static bool open_term(struct trial *t)
     t->parts_left = 0;
     switch (term_kind(t->term)) {
     case TERM_ATOM:
-        return has_kind(t->pattern, "atom") && is_named(t->pattern, t->term);
+        return has_kind(&t->pattern, "atom") && is_named(&t->pattern, t->term);
     case TERM_INT:
     case TERM_BIG:
-        return (has_kind(t->pattern, "integer") || has_kind(t->pattern, "number")) &&
-               is_within(t->pattern, term_as_int(t->term, &integer) ? (double)integer : (double)NAN);
+        return (has_kind(&t->pattern, "integer") || has_kind(&t->pattern, "number")) &&
+               is_within(&t->pattern, term_as_int(t->term, &integer) ? (double)integer : (double)NAN);
     case TERM_FLOAT:
-        return has_kind(t->pattern, "float") || has_kind(t->pattern, "number");
+        return has_kind(&t->pattern, "float") || has_kind(&t->pattern, "number");
     case TERM_BINARY:
-        return has_kind(t->pattern, "binary") && term_as_binary(t->term, &bytes) &&
-               is_within(t->pattern, (double)bytes.len);
+        return has_kind(&t->pattern, "binary") && term_as_binary(t->term, &bytes) &&
+               is_within(&t->pattern, (double)bytes.len);
     case TERM_NIL:
     case TERM_STRING:
     case TERM_LIST:
@@ -124,25 +147,27 @@ static bool open_term(struct trial *t)
 /* Returns false if no alternative is left that the term can match. */
 static bool next_alternative(struct trial *t)
 {
-    struct slice key;
-    while (json_iter_next(&t->untried, &key, &t->pattern))
+    struct slice key, json;
+    while (json_iter_next(&t->untried, &key, &json)) {
+        read_pattern(json, &t->pattern);
         if (open_term(t))
             return true;
+    }
     return false;
 }
 
 /* Moves past a map's key if it names a field. Returns the type of the part that then follows. */
 static struct slice type_in_map(struct trial *t)
 {
-    const struct slice fields = member(t->pattern, "fields");
+    const struct slice fields = t->pattern.member[FIELDS];
     struct term_reader ahead = t->parts;
     struct slice name;
     if (t->parts_left % 2 == 1)
-        return member(t->pattern, "values");
+        return t->pattern.member[VALUES];
     const bool may_be_named = json_kind(fields) == JSON_OBJECT && term_read_atom(&ahead, &name) == BG_OK;
     const struct slice field = may_be_named ? json_member(fields, name) : SLICE_NONE;
     if (!field.len)
-        return member(t->pattern, "keys");
+        return t->pattern.member[KEYS];
     t->parts = ahead;
     t->parts_left--;
     return field;
@@ -151,7 +176,7 @@ static struct slice type_in_map(struct trial *t)
 /* Takes the next part of a term. One that cannot be read has no alternatives. */
 static struct trial next_part(struct trial *t)
 {
-    const struct slice type = term_kind(t->term) == TERM_MAP ? type_in_map(t) : member(t->pattern, "items");
+    const struct slice type = term_kind(t->term) == TERM_MAP ? type_in_map(t) : t->pattern.member[ITEMS];
     struct trial part = {.untried = items_of(type)};
     t->parts_left--;
     if (term_kind(t->term) == TERM_STRING) {
