@@ -1,6 +1,6 @@
 /*
  * term_compare.c: whether two checked terms are the same value, whatever encoders wrote them. Used where
- * configurations are compared, not on the request path.
+ * configurations are compared, which on the request path happens only after a before hook.
  *
  * Walks both terms side by side with a bounded stack. Where a map's keys stand in another order, values are
  * compared as pairs of their own.
@@ -106,8 +106,8 @@ static bool same_leaf(struct slice a, struct slice b)
         return same_int(x, y);
     case TERM_FLOAT:
         return same_float(x, y);
-    case TERM_ATOM:
-        return same_atom(x, y);
+    case TERM_ATOM: /* Under one tag, an atom has only one encoding. */
+        return *x.p != *y.p && same_atom(x, y);
     case TERM_PID:
         return same_pid(x, y);
     case TERM_REF:
