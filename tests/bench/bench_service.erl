@@ -6,6 +6,7 @@
 -module(bench_service).
 -export([main/0, configs/1, echo/1, checked/5, list_users/0, count/0, served/1, lasting/0, spin/0]).
 -export([spread_configs/1, none_configs/1, padded_configs/1, padded/2, init/1, handle_call/3]).
+-export([hooked_configs/1, before_execute/2, result_encoder/1, after_execute/3]).
 
 main() ->
     persistent_term:put(?MODULE, [user(N) || N <- lists:seq(1, 50)]),
@@ -22,6 +23,15 @@ padded(Bytes, Msg) -> {ok, <<Msg/binary, (binary:copy(<<".">>, Bytes - byte_size
 padded_configs(Bytes) ->
     {ok, [Echo | Others]} = configs(5),
     {ok, [Echo#{mfa => {?MODULE, padded, [Bytes]}} | Others]}.
+
+%% An echo with the one hook of this name, which changes nothing.
+hooked_configs(Hook) ->
+    {ok, [Echo | Others]} = configs(5),
+    {ok, [Echo#{binary_to_atom(Hook) := {?MODULE, binary_to_atom(Hook)}} | Others]}.
+
+before_execute(Request, Config) -> {ok, Request, Config}.
+result_encoder(Result) -> Result.
+after_execute(_Request, _Config, Response) -> Response.
 
 %% An echo by way of a GenServer, as most functions ask some process.
 served(Msg) -> gen_server:call(?MODULE, Msg).

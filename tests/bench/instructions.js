@@ -190,7 +190,7 @@ const CASES = {
     const [plain, secure] = [await count({}, false), await count({}, true)];
     return [
       ["a busy call", plain],
-      ["÷ the last release", plain / (await count({ binary }, false)), 1.05],
+      ["÷ the last release", plain / (await count({ binary }, false)), 1],
       ["the same with TLS", secure / (await count({ binary }, true)), 1.05],
     ];
   },
@@ -199,6 +199,16 @@ const CASES = {
     for (const [name, caller] of Object.entries(CALLERS)) {
       const [ours, theirs] = [await countLoneCall(bench, caller), await countLoneCall(before, caller)];
       rows.push([`a lone call by ${name}`, ours], ["÷ the last release", ours / theirs, 1.05]);
+    }
+    return rows;
+  },
+  async guarded(bench) {
+    const hooked = (hook) => [hook, pulling([bench.service.node], "hooked_configs", hook)];
+    const bounded = ["max_running", (text) => `${text}functions: [{match: "bench_service/*", max_running: 20}]\n`];
+    const [before, rows] = [{ ...bench, binary: lastRelease() }, []];
+    for (const [name, edit] of [...["before_execute", "result_encoder", "after_execute"].map(hooked), bounded]) {
+      const [ours, theirs] = [await countSyncCall(bench, edit, "echo"), await countSyncCall(before, edit, "echo")];
+      rows.push([`a busy call with ${name}`, ours], ["÷ the last release", ours / theirs, 1.1]);
     }
     return rows;
   },
