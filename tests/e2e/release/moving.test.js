@@ -287,10 +287,13 @@ it("after the switch beamgate has the old name, keeps the pushes and takes new o
   assert.deepEqual(await answers("ada", [["users", "find", { id: "1" }]]), ["Ada"]);
 });
 
-it("while the code node is down, its before hook refuses, and health says so", async () => {
+it("while the code node is down, the calls that need its hook or encoder are refused, and health says so", async () => {
   await code.kill();
-  await eventually(async () => /^hook rejected/.test((await answers("ada", [["shop", "hooked"]]))[0]),
-    "the hook refuses");
+  await eventually(async () => {
+    const refused = await answers("ada", [["shop", "hooked"], ["shop", "encoded"]]);
+    assert.deepEqual(refused, Array(2).fill("Service temporarily unavailable"));
+    return true;
+  }, "the calls are refused");
   const health = async () => (await shell("beamgate ctl health")).stdout;
   await eventually(async () => /error: No node of requests.code_nodes/.test(await health()), "health has an error");
   code = await startOld(run, "code", SETTINGS);
