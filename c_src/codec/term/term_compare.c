@@ -1,6 +1,5 @@
 /*
- * term_compare.c: whether two checked terms are the same value, whatever encoders wrote them. Used where
- * configurations are compared, which on the request path happens only after a before hook.
+ * term_compare.c: whether two checked terms are the same value, whatever encoders wrote them.
  *
  * Walks both terms side by side with a bounded stack. Where a map's keys stand in another order, values are
  * compared as pairs of their own.

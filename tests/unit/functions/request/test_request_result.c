@@ -595,7 +595,7 @@ static void only_a_response_or_ok_lets_the_services_answer_out(void **state)
         fake_answer(w, asked(w, "Elixir.H:after", NULL), rows[i / 4].outcome, rows[i / 4].value);
         const char *said = strstr(log_caught(), "the answer is withheld");
         assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL));
-        assert_true(said && strstr(said, "hook=\"Elixir.H:after\"") && strstr(said, "with :ok"));
+        assert_true(said && strstr(said, "hook=\"Elixir.H:after\"") && strstr(said, "return the response"));
         assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], rows[i / 4].outcome != CALL_RETURN); /* E-047 */
     }
 }
