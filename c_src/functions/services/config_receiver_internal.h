@@ -12,6 +12,7 @@
 #define BEAMGATE_CONFIG_RECEIVER_INTERNAL_H
 
 #include "base/list.h"
+#include "base/slots.h"
 #include "functions/offers/offer_events.h"
 #include "functions/services/config_receiver.h"
 #include "push_config.h"
@@ -38,6 +39,7 @@ struct pushed {
     struct node_set *nodes; /* the nodes that the gateway stays connected to */
     struct node_set *named; /* the nodes that its nodes function has named */
     struct timer watcher;
+    handle_t place;      /* in the receiver's places */
     handle_t question;   /* for its nodes, where a function names them */
     uint64_t added_us;   /* time of day at which this process learnt of the service */
     uint64_t supporter;  /* digest of the functions by which it is pulled; 0: none */
@@ -50,6 +52,7 @@ struct config_receiver {
     struct config_receiver_options o;
     char *token; /* NULL: none asked for */
     struct map services;
+    struct slots places;   /* the same services, for walks that take several turns: a map moves them when it grows */
     uint64_t clock;        /* highest stamp seen */
     uint64_t replay_clock; /* stamp of the last push that was restored */
     /* pushes that are taken piece by piece, in the order in which they came */

@@ -313,7 +313,9 @@ struct pushed *pushed_get(struct config_receiver *r, struct slice service)
         return p;
     *p = (struct pushed){r, offer_service_open(r->o.store, service), node_set_new(service), node_set_new(service),
                          .watcher.fn = on_change, .added_us = (uint64_t)clock_wall_us()};
-    if (!p->offers || !p->nodes || !p->named || map_put(&r->services, p->offers->name, p) != BG_OK) {
+    p->place = slots_add(&r->places, p);
+    if (!p->offers || !p->nodes || !p->named || p->place == HANDLE_NONE ||
+        map_put(&r->services, p->offers->name, p) != BG_OK) {
         pushed_free(p);
         return NULL;
     }
@@ -329,6 +331,7 @@ void pushed_free(struct pushed *p)
     if (p->question != HANDLE_NONE)
         store->call.cancel(store->call.ctx, p->question);
     timer_disarm(store->timers, &p->watcher);
+    slots_remove(&p->r->places, p->place);
     if (p->offers) {
         map_del(&p->r->services, p->offers->name);
         offer_service_set_watcher(p->offers, NULL);

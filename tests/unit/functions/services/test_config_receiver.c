@@ -1,6 +1,10 @@
 /* test_config_receiver.c: pushes term for term (S-020..S-044, S-110..S-123), with real store and puller. */
 #define _GNU_SOURCE /* memmem */
+#define _GNU_SOURCE
 #include "unit.h"
+
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "caught_log.h"
 #include "functions/offers/offer_query.h"
@@ -8,6 +12,8 @@
 #include "functions/services/config_receiver.h"
 #include "term_text.h"
 #include "vectors.h"
+#include "c_src/server/workers/changes_internal.h"
+#include "thresholds.h"
 
 struct fixture {
     struct config_receiver_options o;
@@ -1302,6 +1308,119 @@ static void a_push_from_outside_the_allowlist_is_taken_but_not_pulled(void **sta
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 
+/* Two functions have each list of nodes, which they share only if it is among the first. */
+static void each_function_keeps_its_nodes_among_many_different_lists(void **state)
+{
+    struct fixture *f = *state;
+    const uint32_t lists = (uint32_t)threshold("c_src/functions/offers/offer_list.c", "NODES_COMPARED") + 2;
+    char type[16], nodes[48];
+    struct fun_config *fc;
+    no_configs(f);
+    for (uint32_t i = 0; i < 2 * lists; i++) {
+        (void)snprintf(type, sizeof(type), "\"%u\"", i);
+        (void)snprintf(nodes, sizeof(nodes), "[:n%u@h]", i % lists);
+        config(f, "request_type", type, "nodes", nodes, NULL);
+    }
+    push(f, 2 * lists, USER "\"1\"", NULL, ACCEPTED);
+    for (uint32_t i = 0; i < 2 * lists; i++) {
+        (void)snprintf(type, sizeof(type), "%u", i);
+        (void)snprintf(nodes, sizeof(nodes), "n%u@h", i % lists);
+        assert_int_equal(config_db_find(f->db, SLICE_LIT("user"), slice_str(type), SLICE_NONE, &fc), CONFIG_FOUND);
+        assert_int_equal(fc->nodes_count, 1);
+        assert_slice_is(fc->nodes[0], nodes);
+    }
+}
+
+/* ---- pages for another member (W-2653) ---- */
+
+#define PAGES_SOURCE "c_src/server/fleet/fleet_pushes.c"
+
+enum { NUMBERED_MAX = 256 };
+
+/* Pushes the services that are named by these numbers, with so many functions of over a kilobyte each. */
+static void push_numbered(struct fixture *f, size_t from, size_t to, uint32_t functions)
+{
+    char service[24], text[128], mfa[1100];
+    (void)snprintf(mfa, sizeof(mfa), "{M, :f, [\"%01000d\"]}", 0);
+    assert_true(to <= NUMBERED_MAX);
+    for (size_t i = from; i < to; i++) {
+        (void)snprintf(service, sizeof(service), "\"%zu\"", i);
+        no_configs(f);
+        for (uint32_t k = 0; k < functions; k++) {
+            (void)snprintf(text, sizeof(text), "\"%u\"", k);
+            config(f, "service", service, "request_type", text, "mfa", mfa, NULL);
+        }
+        (void)snprintf(text, sizeof(text), "service: %s, nodes: [:svc@localhost], config_version: \"1\"", service);
+        push(f, functions, text, NULL, ACCEPTED);
+    }
+}
+
+/* Counts in `seen` how often each service is on the page. Returns the next cursor. */
+static uint32_t read_page(struct fixture *f, uint32_t cursor, unsigned *seen)
+{
+    static struct server server;
+    struct shared_memory memory;
+    struct buf rows = {0};
+    struct slice name;
+    char text[16];
+    assert_int_equal(shared_memory_open(&memory, memfd_create("test", 0), &f->metrics, NULL), BG_OK);
+    server.receiver = f->r;
+    const struct worker_changes changes = {.s = &server, .journal = shared_journal_open(&memory, 1 << 20, NULL)};
+    cursor = worker_changes_put_pushes(&changes, cursor, &rows);
+    for (struct term_reader r = term_reader(rows.len ? buf_slice(&rows) : SLICE_LIT("")); term_read_tuple_of(&r, 3);) {
+        assert_int_equal(term_read_binary(&r, &name), BG_OK);
+        seen[strtoul(slice_cstr(name, text, sizeof(text)), NULL, 10) % NUMBERED_MAX]++;
+        assert_int_equal(term_skip(&r, &name), BG_OK);
+        assert_int_equal(term_skip(&r, &name), BG_OK);
+    }
+    buf_fini(&rows);
+    shared_journal_close(changes.journal);
+    close(memory.fd);
+    return cursor;
+}
+
+/* Checks that each of so many services is copied once, while `more` are pushed after the first page. Returns the number
+ * of pages. */
+static size_t pages_of_copy(struct fixture *f, size_t count, size_t more)
+{
+    unsigned seen[NUMBERED_MAX] = {0};
+    uint32_t cursor = read_page(f, 0, seen);
+    size_t pages = 1;
+    push_numbered(f, count, count + more, 1);
+    for (; cursor; pages++)
+        cursor = read_page(f, cursor, seen);
+    for (size_t i = 0; i < count; i++)
+        assert_int_equal(seen[i], 1);
+    return pages;
+}
+
+static void each_service_is_copied_once_from_one_page_and_from_several(void **state)
+{
+    const size_t page = threshold(PAGES_SOURCE, "PAGE_SERVICES");
+    push_numbered(*state, 0, page - 1, 1);
+    for (size_t count = page - 1; count <= page + 1; count++) {
+        assert_int_equal(pages_of_copy(*state, count, 0), count < page ? 1 : 2);
+        push_numbered(*state, count, count + 1, 1);
+    }
+}
+
+static void large_services_end_a_page_early(void **state)
+{
+    enum { FUNCTIONS = 20, FUNCTION_BYTES_MIN = 1200 };
+    const size_t count = threshold(PAGES_SOURCE, "PAGE_BYTES") / FUNCTIONS / FUNCTION_BYTES_MIN + 2;
+    assert_true(count < threshold(PAGES_SOURCE, "PAGE_SERVICES"));
+    push_numbered(*state, 0, count, FUNCTIONS);
+    assert_int_equal(pages_of_copy(*state, count, 0), 2);
+}
+
+/* The map of their names grows meanwhile. */
+static void services_that_are_pushed_between_two_pages_move_no_other(void **state)
+{
+    const size_t count = 2 * threshold(PAGES_SOURCE, "PAGE_SERVICES") - 5;
+    push_numbered(*state, 0, count, 1);
+    (void)pages_of_copy(*state, count, count);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1359,6 +1478,10 @@ int main(void)
         TEST(thousands_of_versions_of_one_function_are_refused_quickly),
         TEST(only_an_older_semantic_version_is_a_downgrade),
         TEST(a_push_from_outside_the_allowlist_is_taken_but_not_pulled),
+        TEST(each_service_is_copied_once_from_one_page_and_from_several),
+        TEST(large_services_end_a_page_early),
+        TEST(services_that_are_pushed_between_two_pages_move_no_other),
+        TEST(each_function_keeps_its_nodes_among_many_different_lists),
     };
     return cmocka_run_group_tests_name("config_receiver", tests, NULL, NULL);
 }
