@@ -11,6 +11,7 @@ const { promisify } = require("node:util");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { BINARY, ROOT, Run, config, eventually, freePort, httpGet } = require("../harness");
+const { threshold } = require("../support/thresholds");
 
 const exec = (program, args, options) => promisify(execFile)(program, args, { maxBuffer: 1 << 26, ...options });
 const DOCUMENT = "/api/openapi.json";
@@ -221,7 +222,9 @@ describe("descriptions under strain", () => {
     await push("docs", "DocumentedService.configs()");
     await svc.freeze();
     try {
-      assert.equal((await operation("demo/add")).description, "Adds two numbers.");
+      const waiting = Array(threshold("openapi.c", "CLIENTS_A_TURN") + 2).fill("demo/add");
+      for (const { description } of await Promise.all(waiting.map(operation)))
+        assert.equal(description, "Adds two numbers.");
     } finally {
       svc.thaw();
     }
@@ -238,5 +241,16 @@ describe("descriptions under strain", () => {
     assert.deepEqual(names, [...names].sort());
     assert.equal(second.info.version, first.info.version);
     assert.equal(types.match(/^ {2}"lots\//gm).length, 10000);
+  });
+
+  it("reach the console in pages, each function once", async () => {
+    const listed = [];
+    for (let next = 0; next !== undefined; ) {
+      const page = JSON.parse((await httpGet(admin, `/functions.json?from=${next}`)).body);
+      assert.ok(page.functions.length <= threshold("console.c", "FUNCTIONS_A_PAGE"));
+      listed.push(...page.functions.filter(({ service }) => service === "lots").map((fun) => fun.request_type));
+      next = page.next;
+    }
+    assert.deepEqual([listed.length, new Set(listed).size], [10000, 10000]);
   });
 });

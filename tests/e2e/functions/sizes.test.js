@@ -15,6 +15,7 @@ const { POSIX, ROOT, Run, ctl, eventually } = require("../harness");
 const { post, read } = require("../support/http_client");
 const { PollConn } = require("../support/poller");
 const sized = require("../support/sized_values");
+const { threshold } = require("../support/thresholds");
 
 const { assertSame, drawUnit, forSizes, textOf } = sized;
 const BYTES = sized.thresholdsOf("sizes", "Bytes");
@@ -397,19 +398,40 @@ describe("whatever their number, the client gets", () => {
       await client.leave(topic);
     }));
 
+  it("missed broadcasts of which a few fill a turn", async () => {
+    const [client, topic] = [Object.values(channels)[0], `news:${serial++}`];
+    const { position } = await client.join(topic, { recover: "" });
+    const sizes = numbers(5).map(({ n }) => threshold("recovery.c", "BYTES_AT_ONCE") / 2 + n);
+    await broadcast(topic, "abc", sizes);
+    await hear(client, topic, sizes.length);
+    assert.equal((await client.join(topic, { recover: position })).recovered, true);
+    assertSame((await hear(client, topic, sizes.length)).texts, sizes.map((n) => textOf("abc", n)));
+    await client.leave(topic);
+  });
+
+  // Pushes so many functions with those arguments, and expects each as a tool. Returns the number of pages.
+  async function listsAsTools(ask, count, args) {
+    const functions = `for n <- 1..${count}, do: TestPusher.fun("many", "f#{n}", :plain, ${args})`;
+    const config = `TestPusher.config("many", "1.0.${serial++}", (${functions}))`;
+    const push = `TestPusher.push(:"${gateway.node}", ${config}, timeout: 60_000)`;
+    assert.equal(await svc.run(push), "{:ok, :accepted}");
+    const pages = [];
+    let cursor;
+    do {
+      const page = await ask("tools/list", { cursor });
+      pages.push(page.tools.map(({ name }) => name).filter((name) => name.startsWith("many_")));
+      cursor = page.nextCursor;
+    } while (cursor);
+    assertSame(pages.flat().sort(), numbers(count).map(({ n }) => `many_f${n}`).sort());
+    return pages.length;
+  }
+
   it("the functions that a service pushes, as tools", () =>
-    forCounts({ MCP: mcp }, Infinity, async (ask, count) => {
-      const functions = `for n <- 1..${count}, do: TestPusher.fun("many", "f#{n}", :plain)`;
-      const config = `TestPusher.config("many", "1.0.${serial++}", (${functions}))`;
-      const push = `TestPusher.push(:"${gateway.node}", ${config}, timeout: 60_000)`;
-      assert.equal(await svc.run(push), "{:ok, :accepted}");
-      const names = [];
-      let cursor;
-      do {
-        const page = await ask("tools/list", { cursor });
-        names.push(...page.tools.map(({ name }) => name).filter((name) => name.startsWith("many_")));
-        cursor = page.nextCursor;
-      } while (cursor);
-      assertSame(names.sort(), numbers(count).map(({ n }) => `many_f${n}`).sort());
-    }));
+    forCounts({ MCP: mcp }, Infinity, (ask, count) => listsAsTools(ask, count, "[]")));
+
+  it("tools of which a few fill a page", async () => {
+    const args = '(for n <- 1..200, do: {String.pad_leading("#{n}", 200, "a"), :string})';
+    const count = Math.ceil(threshold("mcp_tools.c", "PAGE_BYTES") / (200 * 200)) + 1;
+    assert.ok((await listsAsTools(mcp, count, args)) > 1);
+  });
 });

@@ -5,6 +5,7 @@
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
 const { Run, config, eventually, patience } = require("../harness");
+const { threshold } = require("../support/thresholds");
 const { Conn } = require("../client");
 
 const GW = ":'beamgate@127.0.0.1'";
@@ -340,6 +341,13 @@ describe("Ports, Sockets of many clients (D-21)", () => {
   after(async () => {
     for (const c of opened) c.terminate();
     await busy?.stop();
+  });
+
+  it("lists their processes in several chunks, each once", async () => {
+    assert.ok(MANY > threshold("observer_internal.h", "PROCESSES_A_TURN"));
+    await is(`${PROCS.replace(GW, BUSY)}
+      pids = Enum.map(procs.(), &elem(&1, 1))
+      {length(pids) > ${MANY}, Enum.uniq(pids) == pids}`, "{true, true}");
   });
 
   it("shows some of them, and how many there are more", async () => {

@@ -8,6 +8,7 @@ const { after, before, it } = require("node:test");
 const { Certs, distFlags } = require("../certs");
 const { eventually } = require("../harness");
 const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
+const { threshold } = require("../support/thresholds");
 const { ask, begin, bodyOf, openStream, unique } = require("../../hosted/table/page_rows");
 
 let run, gateway, port, a, b;
@@ -87,10 +88,11 @@ it("a cordoned node gets no pages, and they wait while all are", async () => {
   assert.equal((await gateway.ctl("cordon", a.node)).out, "ok\n");
   for (let i = 0; i < 10; i++) assert.equal((await ask(port, "/node")).body, b.node);
   assert.match((await gateway.ctl("cordon", b.node)).out, /^ok, but an application has no ready node/);
-  const page = ask(port, "/node");
-  await eventually(async () => (await gateway.gauge("pages_in_flight")) === 1, "it waits");
+  // One of the two workers has more of them than go on in a turn.
+  const pages = Array.from({ length: 2 * threshold("page_dispatch.c", "BATCH") + 1 }, () => ask(port, "/node"));
+  await eventually(async () => (await gateway.gauge("pages_in_flight")) === pages.length, "they wait");
   await gateway.ctl("uncordon", a.node);
-  assert.equal((await page).body, a.node);
+  for (const { body } of await Promise.all(pages)) assert.equal(body, a.node);
   await gateway.ctl("uncordon", b.node);
 });
 

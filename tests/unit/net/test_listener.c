@@ -1,10 +1,11 @@
-/* test_listener.c: sockets of systemd that have the same port (sd_listen_fds(3)). */
+/* test_listener.c: sockets of systemd that have the same port (sd_listen_fds(3)), and a long queue of clients. */
 #include "unit.h"
 
 #include <netinet/in.h>
 #include <sys/socket.h>
 
 #include "net/listener.h"
+#include "thresholds.h"
 
 enum { SOCKETS = 3 };
 
@@ -89,8 +90,51 @@ static void each_is_served_and_by_the_listener_with_its_address(void **state)
     timers_fini(&timers);
 }
 
+static void a_long_queue_is_accepted_in_several_turns(void **state)
+{
+    const size_t batch = threshold("c_src/net/listener.c", "ACCEPT_BATCH");
+    const struct sockaddr_in to = {
+        .sin_family = AF_INET, .sin_port = port_free_everywhere(), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    unsigned accepted = 0;
+    struct timers timers;
+    uv_loop_t loop = {0};
+    struct err e;
+    (void)state;
+    uv_loop_init(&loop);
+    timers_init(&timers, 1);
+    const struct listener_options o = {.loop = &loop,
+                                       .timers = &timers,
+                                       .address = "127.0.0.1",
+                                       .port = ntohs(to.sin_port),
+                                       .accepted = on_accepted,
+                                       .ctx = &accepted};
+    struct listener *listener = listener_new(&o, &e);
+    assert_non_null(listener);
+    for (size_t count = batch; count <= batch + 1; count++) {
+        for (size_t i = 0; i < count; i++) {
+            int fd = socket(AF_INET, SOCK_STREAM, 0);
+            assert_always(fd >= 0 && connect(fd, (const struct sockaddr *)&to, sizeof(to)) == 0);
+            close(fd);
+        }
+        accepted = 0;
+        for (uint64_t end = clock_now_us() + unit_patience_us(0); accepted < count && clock_now_us() < end;) {
+            const unsigned before = accepted;
+            uv_run(&loop, UV_RUN_NOWAIT);
+            assert_true(accepted - before <= batch);
+        }
+        assert_int_equal(accepted, count);
+    }
+    listener_free(listener);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    timers_fini(&timers);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_is_served_and_by_the_listener_with_its_address)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_is_served_and_by_the_listener_with_its_address),
+        cmocka_unit_test(a_long_queue_is_accepted_in_several_turns),
+    };
     return cmocka_run_group_tests_name("listener", tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* The budget for unsent output, with a held clock (E-3100). */
 #include "net/unsent_budget.h"
+#include "thresholds.h"
 #include "unit.h"
 
 static struct timers timers;
@@ -171,6 +172,43 @@ static void one_client_alone_stays_and_so_do_all_without_a_budget(void **state)
     assert_string_equal(closed, "");
 }
 
+static struct unsent_reader crowd[1024];
+static size_t crowd_closed;
+
+static void close_in_order(struct unsent_reader *reader)
+{
+    assert_ptr_equal(reader, &crowd[crowd_closed++]);
+}
+
+static uint64_t nothing_acknowledged(struct unsent_reader *reader)
+{
+    (void)reader;
+    return 0;
+}
+
+/* Each holds the whole budget, so two may stay. */
+static void a_crowd_is_closed_in_order_in_one_turn_and_in_several(void **state)
+{
+    static const struct unsent_ops ops = {.close = close_in_order, .acknowledged = nothing_acknowledged};
+    const size_t turn = threshold("c_src/net/unsent_budget.c", "TURN_READERS");
+    const size_t counts[] = {turn, turn + 1, turn + 2 + draw_below(turn - 1)};
+    (void)state;
+    for (size_t k = 0; k < ARRAY_SIZE(counts); k++) {
+        assert_true(counts[k] + 2 <= ARRAY_SIZE(crowd));
+        memset(crowd, 0, sizeof(crowd));
+        crowd_closed = 0;
+        for (size_t i = 0; i < counts[k] + 2; i++)
+            unsent_watch(&budget, &crowd[i], 1000, 1000, &ops);
+        pass_ms(10);
+        assert_int_equal(crowd_closed, turn);
+        timers_run(&timers, timers.now_us + 1, 0);
+        assert_int_equal(crowd_closed, counts[k]);
+        for (size_t i = 0; i < counts[k] + 2; i++)
+            unsent_forget(&budget, &crowd[i]);
+        pass_ms(1000);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -183,6 +221,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget, begin,
                                         end),
         cmocka_unit_test_setup_teardown(one_client_alone_stays_and_so_do_all_without_a_budget, begin, end),
+        cmocka_unit_test_setup_teardown(a_crowd_is_closed_in_order_in_one_turn_and_in_several, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

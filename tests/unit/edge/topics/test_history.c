@@ -5,6 +5,7 @@
 #include "unit.h"
 
 #include "edge/topics/history_copy.h"
+#include "thresholds.h"
 
 #define SECOND UINT64_C(1000000)
 
@@ -574,6 +575,24 @@ static void positions_are_what_clients_make_of_them(void **state)
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
+static void topics_that_are_over_end_in_one_turn_and_in_several(void **state)
+{
+    const size_t at_once = threshold("c_src/edge/topics/topics.c", "AT_ONCE");
+    char name[24];
+    (void)state;
+    for (size_t count = at_once; count <= at_once + 1; count++) {
+        for (size_t i = 0; i < count; i++) {
+            snprintf(name, sizeof(name), "t%u", (unsigned)i);
+            int rc = topics_broadcast(&w.one.topics, slice_str(name), SLICE_LIT("e"), SLICE_LIT("1"), false);
+            assert_int_equal(rc, BG_OK);
+        }
+        pass(1000 * (uint64_t)SECOND);
+        assert_int_equal(w.one.topics.by_name.count, count - at_once);
+        pass(1);
+        assert_int_equal(w.one.topics.by_name.count, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -601,6 +620,7 @@ int main(void)
         TEST(large_histories_are_copied_in_pages),
         TEST(topics_that_nobody_joins_are_bounded),
         TEST(positions_are_what_clients_make_of_them),
+        TEST(topics_that_are_over_end_in_one_turn_and_in_several),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #include "cluster/discovery/node_exports.h"
 #include "fake_world.h"
 #include "functions/services/function_check.h"
+#include "thresholds.h"
 
 #define NODE "svc@localhost"
 
@@ -88,6 +89,28 @@ static void a_hook_that_a_restart_has_removed_is_found(void **state)
     assert_string_equal(function_checks_missing(checks, 0)->field, "before_execute");
 }
 
+/* One function at a time lacks its hook. */
+static void a_missing_hook_is_found_on_both_sides_of_a_turn_s_end(void **state)
+{
+    const size_t turn = threshold("c_src/functions/services/function_check.c", "CONFIGS_PER_TURN");
+    char type[16];
+    for (size_t i = 0; i <= turn + 1; i++) {
+        (void)snprintf(type, sizeof(type), "f%05u", (unsigned)i);
+        fake_function(*state, type, "");
+    }
+    for (size_t i = turn - 1; i <= turn + 1; i++) {
+        (void)snprintf(type, sizeof(type), "f%05u", (unsigned)i);
+        fake_function(*state, type, ", before_execute: {M, :check}");
+        function_check(checks, SLICE_LIT("svc"));
+        pass_s(70, "[f: 0]");
+        assert_non_null(function_checks_missing(checks, 0));
+        fake_function(*state, type, "");
+        function_check(checks, SLICE_LIT("svc"));
+        pass_s(70, "[f: 0]");
+        assert_null(function_checks_missing(checks, 0));
+    }
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -95,6 +118,7 @@ int main(void)
         TEST(what_a_node_still_lacks_after_an_outage_is_found_again),
         TEST(a_hook_that_a_restart_has_removed_is_found),
         TEST(a_service_that_has_never_answered_is_given_up),
+        TEST(a_missing_hook_is_found_on_both_sides_of_a_turn_s_end),
     };
     return cmocka_run_group_tests_name("function_check", tests, NULL, NULL);
 }

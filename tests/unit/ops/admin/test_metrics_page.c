@@ -2,10 +2,12 @@
 #include "unit.h"
 
 #include <time.h>
+#include <unistd.h>
 
 #include "c_src/ops/admin/metrics_page.h"
 #include "fake_world.h"
 #include "functions/rules/function_times.h"
+#include "thresholds.h"
 
 static struct fake_world world;
 static struct facts facts;
@@ -173,6 +175,61 @@ static void functions_by_name_are_bounded(void **state)
     buf_fini(&page);
 }
 
+static void each_row_of_a_table_comes_once_from_one_step_and_from_several(void **state)
+{
+    static char names[200][8];
+    static struct rate_limit limits[ARRAY_SIZE(names)];
+    const size_t step = threshold("c_src/ops/admin/metrics_page.c", "ROWS_A_STEP");
+    const size_t counts[] = {step, step + 1, 2 * step + draw_below(step)};
+    char label[32];
+    struct buf page;
+    struct err e;
+    (void)state;
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        snprintf(names[i], sizeof(names[i]), "f%u", i);
+        limits[i] =
+            (struct rate_limit){{SLICE_LIT("svc"), slice_str(names[i])}, {.kind = RATE_KEY_USER_ID}, 1, 1000, false};
+    }
+    for (size_t k = 0; k < ARRAY_SIZE(counts); k++) {
+        assert_true(counts[k] <= ARRAY_SIZE(names));
+        assert_int_equal(rate_limiter_set_api(facts.limiter, limits, counts[k], &e), BG_OK);
+        make_page(&page);
+        for (size_t i = 0; i < counts[k]; i++) {
+            snprintf(label, sizeof(label), "request_type=\"f%u\"", (unsigned)i);
+            const char *row = strstr((const char *)page.data, label);
+            assert_non_null(row);
+            assert_null(strstr(row + 1, label));
+        }
+        buf_fini(&page);
+    }
+}
+
+static unsigned long open_files(void)
+{
+    static const char name[] = "\nprocess_open_fds ";
+    struct buf page;
+    make_page(&page);
+    const char *line = strstr((const char *)page.data, name);
+    assert_non_null(line);
+    const unsigned long count = strtoul(line + strlen(name), NULL, 10);
+    buf_fini(&page);
+    return count;
+}
+
+static void open_files_are_counted_in_one_step_and_in_several(void **state)
+{
+    const size_t step = threshold("c_src/ops/admin/metrics_page.c", "FILES_A_STEP");
+    const unsigned long before = open_files();
+    int *fds = calloc(step, sizeof(*fds));
+    (void)state;
+    for (size_t i = 0; i < step; i++)
+        assert_true((fds[i] = dup(STDERR_FILENO)) >= 0);
+    assert_int_equal(open_files(), before + step);
+    for (size_t i = 0; i < step; i++)
+        close(fds[i]);
+    free(fds);
+}
+
 int main(void)
 {
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
@@ -181,6 +238,8 @@ int main(void)
         TEST(a_reader_can_choose_metrics),
         TEST(requests_and_calls_are_timed),
         TEST(functions_by_name_are_bounded),
+        TEST(each_row_of_a_table_comes_once_from_one_step_and_from_several),
+        TEST(open_files_are_counted_in_one_step_and_in_several),
     };
     return cmocka_run_group_tests_name("metrics_page", tests, NULL, NULL);
 }

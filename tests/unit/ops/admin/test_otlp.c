@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "ops/admin/otlp.h"
+#include "thresholds.h"
 
 enum { GIVEN = 3000, KEPT = 2048, ATTEMPTS = 16, DOUBLINGS = 6 };
 enum { STEP_US = 250000, TIMEOUT_US = 10000000, PAUSE_MAX_US = 30000000 };
@@ -70,8 +71,36 @@ static void spans_without_a_collector_are_bounded(void **state)
     timers_fini(&timers);
 }
 
+static void enough_spans_do_not_wait_for_more(void **state)
+{
+    const struct trace_span span = {.context = {.trace_id = {1}, .span_id = {2}, .sampled = true}};
+    struct metrics metrics = {0};
+    struct timers timers;
+    uv_loop_t loop;
+    char url[32];
+    int collector = listen_as_collector(url, sizeof(url));
+    (void)state;
+    timers_init(&timers, 1000000);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    const struct otlp_options o = {.loop = &loop, .timers = &timers, .metrics = &metrics, .endpoint = url,
+                                   .service_name = "edge", .instance = "a@h", .attributes = "region=eu"};
+    struct otlp *t = otlp_new(&o);
+    for (size_t left = threshold("c_src/ops/admin/otlp.c", "SPANS_ENOUGH"); left > 0; left--) {
+        otlp_span(t, &span);
+        assert_int_equal(timers_next(&timers) > timers.now_us + STEP_US, left > 1);
+    }
+    close(collector);
+    otlp_free(t);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    timers_fini(&timers);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(spans_without_a_collector_are_bounded)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(spans_without_a_collector_are_bounded),
+        cmocka_unit_test(enough_spans_do_not_wait_for_more),
+    };
     return cmocka_run_group_tests_name("otlp", tests, NULL, NULL);
 }
