@@ -34,7 +34,7 @@ enum {
     SWEEP_STEPS_MAX = 8192, /* blocks that it looks at when room is missing */
     EVICT_SAMPLE = 8,       /* records among which it chooses one to evict */
 };
-enum { DEFERRED_BYTES_MAX = 64 << 20, DEFERRED_BYTES_AT_ONCE = 1 << 20 };
+enum { DEFERRED_BYTES_MAX = 64 << 20, DEFERRED_BYTES_AT_ONCE = 1024 * 1024 };
 #define IS_RECORD UINT32_C(0x80000000) /* in a block's next */
 
 struct piece {
