@@ -13,6 +13,7 @@ const { post } = require("../support/http_client");
 const pages = require("../support/pages_rig");
 const { PollConn } = require("../support/poller");
 const { assertSame, bytesAround, drawUnit, forSizes, textOf, thresholdsOf } = require("../support/sized_values");
+const { threshold } = require("../support/thresholds");
 
 const BYTES = thresholdsOf("hosted_sizes", "Bytes");
 const SETTINGS = `listen: {port: @PORT@, gzip: true}
@@ -72,6 +73,23 @@ it("a channel's reply, and a broadcast to several clients", () =>
       for (const conn of conns) conn.terminate();
     }
   }));
+
+it("more different broadcasts than a node remembers, and the first ones again", async () => {
+  const topic = `room:${serial++}`;
+  const conns = await Promise.all([TRANSPORTS.WebSocket(), TRANSPORTS.WebSocket()]);
+  const known = threshold("beamgate_host.erl", "KNOWN_FRAMES");
+  try {
+    for (const conn of conns) conn.send(["1", "1", topic, "phx_join", {}]);
+    for (const conn of conns) assert.equal((await payloadOf(conn, "phx_reply")).status, "ok");
+    for (let i = 0; i < known + 5; i++) {
+      const shout = { text: `${i % (known + 1)}` };
+      conns[i % 2].send(["1", "3", topic, "shout", shout]);
+      for (const conn of conns) assertSame(await payloadOf(conn, "shout"), shout);
+    }
+  } finally {
+    for (const conn of conns) conn.terminate();
+  }
+});
 
 const ask = (headers) => (method, path, body = "") =>
   post(gateway, path, body, { host: "pages.test", authorization: null, ...headers }, { method });

@@ -805,6 +805,29 @@ static void a_stopping_node_s_crowd_gets_or_misses_its_turns_in_one_tick_and_in_
     }
 }
 
+static void a_warned_channel_gets_a_short_broadcast_with_its_join_ref_and_a_long_one_as_it_is(void **state)
+{
+    const size_t most = threshold("c_src/hosted/hosted_parting.c", "COPIED_BROADCAST_MAX");
+    const handle_t id = connect_to(0, "room:1");
+    (void)state;
+    claims_successor = true;
+    (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &(struct hosted_wait){.timeout_ms = 60000});
+    rig_turn(10000);
+    claims_successor = false;
+    expect_heard(ann, LOST("room:1"));
+    for (size_t len = most; len <= most + 1; len++) {
+        const int digits = (int)(len - strlen("[null,null,\"room:1\",\"e\",\"\"]"));
+        struct buf frame = {0}, heard = {0};
+        buf_printf(&frame, "[null,null,\"room:1\",\"e\",\"%0*d\"]", digits, 0);
+        buf_printf(&heard, "[%s,null,\"room:1\",\"e\",\"%0*d\"]\n", len > most ? "null" : "\"1\"", digits, 0);
+        buf_putc(&heard, '\0');
+        tell_frame(id, buf_slice(&frame));
+        expect_heard(ann, (const char *)heard.data);
+        buf_fini(&frame);
+        buf_fini(&heard);
+    }
+}
+
 /* Writes a frame of V1 or V2 whose topic has so many bytes. In V1 the event comes first, far from the frame's end. */
 static struct slice frame_of(struct buf *out, bool is_v1, size_t topic_len, const char *event, const char *payload)
 {
@@ -1247,6 +1270,7 @@ int main(void)
         TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
         TEST(a_crowd_is_closed_or_moves_in_order_in_one_turn_and_in_several),
         TEST(a_stopping_node_s_crowd_gets_or_misses_its_turns_in_one_tick_and_in_several),
+        TEST(a_warned_channel_gets_a_short_broadcast_with_its_join_ref_and_a_long_one_as_it_is),
         TEST(a_channel_s_end_is_noted_behind_a_topic_of_any_length),
         TEST(a_client_whose_only_channel_has_crashed_is_closed_too),
         TEST(a_first_join_is_held_until_the_old_application_has_ended),
