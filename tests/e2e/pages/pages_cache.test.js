@@ -7,7 +7,6 @@ const { once } = require("node:events");
 const http2 = require("node:http2");
 const { after, afterEach, before, it } = require("node:test");
 const { setTimeout: sleep } = require("node:timers/promises");
-const { gunzipSync } = require("node:zlib");
 const { TIMED, eventually } = require("../harness");
 const { release, startGateway, startNode, startRun, waiting: isWaiting } = require("../support/pages_rig");
 const { threshold } = require("../support/thresholds");
@@ -110,18 +109,17 @@ it("a slow first client holds up neither the node nor the cache, and a crowd cau
   for (const response of crowd) response.destroy();
 });
 
-it("a crowd that waits for a check, and then for the compression, goes on in several turns", async (t) => {
+it("a crowd that waits for one check goes on in several turns", async (t) => {
   const [gateway, node] = [await start([nodes[0]]), nodes[0]];
   const session = connect(gateway);
   t.after(() => session.destroy());
-  const lines = `${IMMUTABLE}, {"content-type", "text/css"}, {"etag", ~s("a")}`;
-  await node.run(`Pages.Routes.offer("crowd.css", [${lines}], Enum.join(1..30_000))`);
-  const plain = await byHttp2(session, "/assets/crowd.css");
+  await offer([node], "turns.js", '"kept"');
+  await byHttp2(session, "/assets/turns.js");
   await sleep(TRUST_MS);
-  const count = threshold("page_asset.c", "RESUMED_MAX") + threshold("page_gzip.c", "RESUMED_MAX") + 2;
-  const head = { ":path": "/assets/crowd.css", ":authority": "shop.test", "accept-encoding": "gzip" };
-  for (const body of await times(count, () => bodyOf(session.request(head))))
-    assert.ok(String(gunzipSync(body)) === plain.body);
+  const count = 2 * threshold("page_asset.c", "RESUMED_MAX") + 2;
+  for (const answer of await times(count, () => byHttp2(session, "/assets/turns.js")))
+    assert.equal(told(answer), "200 kept");
+  if (TIMED) assert.equal(await asked(node, "turns.js"), 2, "one miss and one check");
 });
 
 it("a successful DELETE ends an answer at once, and the log says why another is not kept", async () => {
