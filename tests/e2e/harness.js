@@ -33,6 +33,11 @@ const SANITIZED = path.dirname(BINARY).endsWith("-san");
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
+// Tests compile much Elixir and run it briefly, and the optimiser takes two fifths of that time. Whatever measures,
+// such as a benchmark, keeps the VM's defaults.
+const IS_UNTIMED_TEST = !TIMED && require.main?.filename.endsWith(".test.js");
+const THRIFTY_VM = { ERL_COMPILER_OPTIONS: "no_ssa_opt", ERL_FLAGS: "+sbwt none +sbwtdcpu none +sbwtdio none" };
+
 const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
 let ownVersion;
 const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));
@@ -376,6 +381,7 @@ class Run {
     run.env.XDG_CACHE_HOME = path.join(run.dir, "cache"); // for the programs that Mix builds
     delete run.env.ERL_EPMD_ADDRESS;
     for (const name of Object.keys(run.env)) if (/^(ERL_|ELIXIR_ERL_)(?!EPMD)/.test(name)) delete run.env[name];
+    if (IS_UNTIMED_TEST) Object.assign(run.env, THRIFTY_VM);
     run.cookieFile = path.join(run.dir, ".erlang.cookie");
     fs.writeFileSync(run.cookieFile, run.cookie, { mode: 0o400 });
     await run.startEpmd();

@@ -4,7 +4,8 @@ defmodule StandIn do
   @doc "Defines the modules of these files. Tests start many nodes, so the compiled code is kept in build/."
   def load(files) do
     sources = Path.wildcard(Path.join(__DIR__, "*.exs")) ++ files
-    hash = :erlang.md5([System.version(), System.otp_release() | Enum.map(sources, &File.read!/1)])
+    compiler = [System.version(), System.otp_release(), System.get_env("ERL_COMPILER_OPTIONS", "")]
+    hash = :erlang.md5([compiler | Enum.map(sources, &File.read!/1)])
     cache = Path.expand("../../../build/standin/#{Base.encode16(hash)}", __DIR__)
 
     case File.read(cache) do
