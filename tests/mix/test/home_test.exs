@@ -4,6 +4,8 @@ defmodule HomeTest do
 
   @moduletag :tmp_dir
 
+  setup do: Code.put_compiler_option(:debug_info, true)
+
   defp in_project(folder, dependency, application \\ [], function) do
     n = System.unique_integer([:positive])
 
@@ -30,7 +32,6 @@ defmodule HomeTest do
   end
 
   test "F-223: services share the runtime of a dependency that is certainly in the release", %{tmp_dir: folder} do
-    Code.put_compiler_option(:debug_info, true)
     Code.prepend_path(folder)
     on_exit(fn -> Code.delete_path(folder) end)
     ordinary = {:beamgate, "~> 1.0"}
