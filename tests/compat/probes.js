@@ -48,7 +48,7 @@ function merged(a, b) {
 // One program with a service node and an application node, and the files that configurations name as @DIR@/NAME.
 class Subject {
   static async start(binary) {
-    const run = await Run.start();
+    const run = await Run.start({ optimises: true });
     const subject = Object.assign(new Subject(), { binary, run, checks: 0 });
     const certs = new Certs(run);
     const leaf = certs.leaf("leaf", certs.authority());

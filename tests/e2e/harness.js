@@ -371,7 +371,8 @@ class Run {
   }
 
   // borrows: whether its FunConfigs name nodes that offer nothing themselves, which by default get no calls.
-  static async start({ borrows = false } = {}) {
+  // optimises: whether its nodes compile as a user's do, and not as cheaply as they can.
+  static async start({ borrows = false, optimises = !IS_UNTIMED_TEST } = {}) {
     const run = new Run(fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-e2e-")));
     run.borrows = borrows;
     run.epmdPort = await freePort();
@@ -381,7 +382,7 @@ class Run {
     run.env.XDG_CACHE_HOME = path.join(run.dir, "cache"); // for the programs that Mix builds
     delete run.env.ERL_EPMD_ADDRESS;
     for (const name of Object.keys(run.env)) if (/^(ERL_|ELIXIR_ERL_)(?!EPMD)/.test(name)) delete run.env[name];
-    if (IS_UNTIMED_TEST) Object.assign(run.env, THRIFTY_VM);
+    if (!optimises) Object.assign(run.env, THRIFTY_VM);
     run.cookieFile = path.join(run.dir, ".erlang.cookie");
     fs.writeFileSync(run.cookieFile, run.cookie, { mode: 0o400 });
     await run.startEpmd();

@@ -26,7 +26,7 @@ function among(release) {
   describe(`OTP ${release}`, { skip }, () => {
     let run, gateway, svc, text;
     before(async () => {
-      run = await Run.start();
+      run = await Run.start({ optimises: true });
       svc = await run.beam("svc", { elixir });
       await svc.run("TestPubSub.start(2)");
       text = `${asLibrary(config()).replace("    channels:\n", '    channels:\n      - {topic: "news:*", broadcasts: true}\n')}

@@ -81,7 +81,7 @@ const frame = (v) => ["1", "2", "api:lobby", "api", { ...SAME, args: { v } }];
 
 describe("the real libraries", { skip }, () => {
   before(async () => {
-    run = await Run.start({ borrows: true });
+    run = await Run.start({ borrows: true, optimises: true });
     run.env.ERL_LIBS = process.env.LIBRARIES;
     [svc, other] = await Promise.all([run.beam("svc"), run.beam("other")]);
     for (const node of [svc, other]) {

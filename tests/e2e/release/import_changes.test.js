@@ -42,7 +42,7 @@ function importOld() {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   old = await run.beam("old");
   await compileOld(run, old);
   await old.run(`Code.prepend_path("${run.dir}/old")`);

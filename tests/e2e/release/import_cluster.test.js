@@ -33,7 +33,7 @@ async function oldWith(name, flags) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   first = await run.beam("chat1");
   await compileOld(run, first);
 });

@@ -50,7 +50,7 @@ async function check(text) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   svc = REAL ? await realNode(run, "svc") : await run.beam("svc");
   await svc.run(SERVICE);
   if (REAL) {

@@ -51,7 +51,7 @@ async function serves(calls, version) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   svc = REAL ? await realNode(run, "svc") : await run.beam("svc");
   await svc.run(`${ROLES}; ${SERVICE}`);
   if (REAL) {

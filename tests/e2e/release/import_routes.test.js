@@ -64,7 +64,7 @@ async function importOld() {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   run.env.WEBHOOK_SECRET = SECRET;
   if (REAL) {
     old = await realNode(run, "old");

@@ -111,7 +111,7 @@ async function checkCalls(codeNode) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ optimises: true });
   port = await freePort();
   Object.assign(run.env, { SECRET_KEY_BASE: SECRET, SHOP_API_KEY: "key-of-the-shop" });
   fs.mkdirSync(path.join(run.dir, "bin"));

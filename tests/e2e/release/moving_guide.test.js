@@ -96,7 +96,7 @@ async function worksOnBeamgate(options) {
 
 describe("the library's guide", { skip }, () => {
   before(async () => {
-    run = await Run.start();
+    run = await Run.start({ optimises: true });
     svc = await realNode(run, "svc");
     await svc.run(SERVICE);
     await deploy("gateway");

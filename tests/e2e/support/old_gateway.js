@@ -11,10 +11,9 @@ const { block } = require("./manual");
 const elixirText = (text) => `Base.decode64!("${Buffer.from(text).toString("base64")}")`;
 
 // The files go into the run's folder `old`, stripped as in a release. The node that compiles them then forgets them.
-// The import reads their instructions, so they are optimised as a user's are.
 async function compileStripped(run, node, source, name) {
+  assert.ok(!run.env.ERL_COMPILER_OPTIONS, "the import reads instructions, so use Run.start({ optimises: true })");
   fs.mkdirSync(path.join(run.dir, "old"), { recursive: true });
-  await node.run('System.delete_env("ERL_COMPILER_OPTIONS")');
   await node.run(`for {module, bytecode} <- Code.compile_string(${elixirText(source)}, "${name}") do
     {:ok, {_, stripped}} = :beam_lib.strip(bytecode)
     File.write!("${run.dir}/old/#{module}.beam", stripped)
