@@ -395,6 +395,9 @@ static bool read_binary(const struct hosted_client *c, struct slice frame, struc
         at += len;
     }
     f->binary = true;
+    f->payload = slice_make(frame.ptr + at, frame.len - at);
+    f->unread = SLICE_NONE;
+    f->members.whole = false;
     return channel_frame_normalize(f, &client_part(c)->names) == BG_OK;
 }
 
