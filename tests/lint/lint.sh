@@ -72,6 +72,8 @@ called_modules() {
 # Elixir would take five minutes to build.
 dialyze() {
     local sources elixir_lib paths options out status
+    # Dialyzer reads only the debug information, so optimised code would be wasted.
+    local -x ERL_COMPILER_OPTIONS=no_ssa_opt
     sources=$(cat)
     [ -n "$sources" ] || return 0
     elixir_lib=$(elixir -e 'IO.write(Path.dirname(:code.lib_dir(:elixir)))')

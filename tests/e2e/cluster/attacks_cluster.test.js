@@ -1,5 +1,7 @@
 // Attacks from the side of the cluster, and what running out of file descriptors does: the node's port, peers that have
 // the cookie and mean ill, results that are bombs, an epmd that lies. Bounds as in attacks.test.js.
+// @slow the unit tests of cluster/dist and the fuzzers' seeds run in the gate
+// @posix
 // @partly-timed
 // @unwatched it counts descriptors, and takes them away
 "use strict";

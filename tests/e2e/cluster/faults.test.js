@@ -1,5 +1,7 @@
 // What clients see when parts of the cluster fail: killed, stopped and restarted nodes, a restarted epmd, a gateway that is
 // killed or told to stop. The rule throughout: every accepted request gets exactly one terminal answer, in time.
+// @slow the soak and the simulator lose nodes in the gate
+// @posix
 // @all-watchers
 // @partly-timed
 "use strict";

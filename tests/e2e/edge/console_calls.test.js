@@ -1,6 +1,7 @@
 // The console sends what its form says, and shows what the gateway answers (O-165). It runs in headless Chromium,
 // behind the admin password and with two sockets, on its own client and on the real phoenix.js.
 // @slow Chromium takes much CPU; `browser` tests the console in the gate
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

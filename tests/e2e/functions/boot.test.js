@@ -1,5 +1,6 @@
 // Acknowledged calls wait for a node that restarts and boots, keep their order, and say what they waited for (E-174 to
 // E-176, O-170).
+// @slow the soak has a node that boots slowly in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

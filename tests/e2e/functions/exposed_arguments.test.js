@@ -1,4 +1,6 @@
 // How the arguments of exposed functions are described and refused. SEED draws other types.
+// @slow the package's tests cast arguments in the gate
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
