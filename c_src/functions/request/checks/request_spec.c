@@ -74,6 +74,7 @@ struct module_specs {
 struct specs {
     struct map modules; /* struct module_specs, by node and module */
     size_t bytes;       /* the size of their JSON */
+    bool are_awaited;   /* whether gateway_await_specs() was called */
 };
 
 static struct slice key_of(const struct module_specs *m)
@@ -168,8 +169,9 @@ static void on_silence(struct timer *t)
  * no memory for the timer. */
 static bool await_answer(struct module_specs *m)
 {
+    const uint64_t wait_us = m->gw->specs->are_awaited ? QUESTION_OPEN_US : QUESTION_US;
     m->awaited.fn = on_silence;
-    return m->call != HANDLE_NONE && timer_arm_in(m->gw->o.timers, &m->awaited, QUESTION_US) == BG_OK;
+    return m->call != HANDLE_NONE && timer_arm_in(m->gw->o.timers, &m->awaited, wait_us) == BG_OK;
 }
 
 static void send_question(struct module_specs *m)
@@ -269,7 +271,8 @@ static void extend_wait_for_specs(struct request *r)
 {
     uint64_t timeout_us = (uint64_t)r->fc->timeout_ms * 1000;
     uint64_t waited_us = r->gw->o.timers->now_us - r->since_us;
-    if (waited_us < (timeout_us && timeout_us < 2 * QUESTION_US ? timeout_us : 2 * QUESTION_US))
+    uint64_t usual_us = timeout_us && timeout_us < 2 * QUESTION_US ? timeout_us : 2 * QUESTION_US;
+    if (waited_us < (r->gw->specs->are_awaited ? QUESTION_OPEN_US : usual_us))
         node_wait_reset_time(r);
 }
 
@@ -304,6 +307,11 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
          * connected. */
         drop(m);
     return SPEC_FITS;
+}
+
+void gateway_await_specs(struct gateway *gw)
+{
+    gw->specs->are_awaited = true;
 }
 
 void gateway_renew_specs(struct gateway *gw, uint64_t age_us)

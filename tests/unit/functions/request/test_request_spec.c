@@ -202,6 +202,39 @@ static void a_retry_is_checked_on_a_node_that_has_come_meanwhile(void **state)
     assert_answered("up to 5");
 }
 
+static void pass_a_minute(void)
+{
+    for (unsigned i = 0; i < 600; i++)
+        pass(100000);
+}
+
+/* E-9503 */
+static void a_call_under_test_waits_for_a_slow_node(void **state)
+{
+    (void)state;
+    gateway_await_specs(world.gw);
+    request("1.0");
+    pass_a_minute();
+    assert_int_equal(world.calls, 1);
+    say(0, SPEC(5));
+    assert_call_args(&world, 2, "[1]"); /* Call 1 renews the answer, which is old by now. */
+}
+
+/* E-3201 */
+static void an_error_under_test_waits_for_a_slow_node(void **state)
+{
+    (void)state;
+    fake_world_fini(&world);
+    fake_world_init(&world, with_specs_only_for_errors);
+    gateway_await_specs(world.gw);
+    fake_function(&world, "f", N);
+    request("1");
+    fake_answer(&world, 0, CALL_RETURN, "{:error, :sold_out}");
+    pass_a_minute();
+    say(1, "{\"$errors\":{\"f/1\":[\"sold_out\"]}}");
+    assert_answered("\"code\":\"sold_out\"");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -216,6 +249,8 @@ int main(void)
         CASE(a_new_link_and_a_missing_module_are_asked_again),
         CASE(each_node_checks_by_its_own_spec),
         CASE(a_retry_is_checked_on_a_node_that_has_come_meanwhile),
+        CASE(a_call_under_test_waits_for_a_slow_node),
+        CASE(an_error_under_test_waits_for_a_slow_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
