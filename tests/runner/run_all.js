@@ -36,7 +36,7 @@ const unit = (command) => ({ run: command, read: cmocka(command), minutes: 60 })
 // counts only within one, so the step's session gets that priority too. With the lowest priority, 19, the step would
 // starve beside any other program that keeps the cores busy.
 const atLowPriority = (command) => ({
-  run: `echo 10 2>/dev/null >/proc/self/autogroup; nice -n 10 ${command}`, env: HUGE_PAGES, minutes: 90,
+  run: `echo 5 2>/dev/null >/proc/self/autogroup; nice -n 5 ${command}`, env: HUGE_PAGES, minutes: 90,
 });
 const build = (name, what, run) => ({ name, what, run, env: HUGE_PAGES, isVital: true, minutes: 60 });
 const phoenix = (part, what) => ({
