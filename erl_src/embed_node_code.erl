@@ -1,5 +1,5 @@
 %% The build runs this to turn the code for nodes into C: escript embed_node_code.erl OUTPUT.c SOURCE.erl...
-%% include/base/node_code.h describes the result, and docs/internals/spec/node-code.md the rules for the sources.
+%% include/base/node_code.h describes the result, and docs/reference/node-code.md the rules for the sources.
 -module(embed_node_code).
 -mode(compile).
 

@@ -55,9 +55,9 @@ defmodule Beamgate.Docs do
       end
 
     listed = start ++ Enum.flat_map(rows, &elem(&1, 1))
-    details = ["SECURITY.md" | Path.wildcard("docs/**/*.md")] -- listed
+    others = ["SECURITY.md" | Path.wildcard("docs/**/*.md")] -- listed
 
-    for {title, pages} <- [{"Introduction", start}] ++ rows ++ [{"Details", details}],
+    for {title, pages} <- [{"Introduction", start}] ++ rows ++ [{"Other pages", others}],
         do: {title, Enum.reject(pages, &for_maintainers?/1)}
   end
 

@@ -1,6 +1,6 @@
 /*
  * system.h: what the gateway needs beyond POSIX. Each function has a form for Linux and a portable one, which macOS
- * uses. docs/internals/systems.md names the files, and what the portable forms lack.
+ * uses. docs/reference/systems.md names the files, and what the portable forms lack.
  *
  * A function that returns a descriptor returns -1 with errno if it fails. Descriptors are closed by exec.
  */

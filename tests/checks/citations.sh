@@ -1,7 +1,7 @@
 #!/bin/sh
 # Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
 # the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
-# Every metric must have a row in docs/internals/counters.md, docs/metrics.md or docs/limits-reference.md.
+# Every metric must have a row in docs/reference/counters.md, docs/metrics.md or docs/limits-reference.md.
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
 # pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
@@ -11,7 +11,7 @@
 cd "$(dirname "$0")/../.." || exit 1
 sh tests/checks/needs_clone.sh "make citations" || exit 1
 bad=0
-letter='(HC|[ABCDEFGHKLNOPRSTVW])'
+letter='(HC|[ABCDEFGHKLNOPRSTUVW])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract
 cited=$(git grep -hoIE "\b$letter-[0-9]{2,4}\b" -- c_src include erl_src rel README.md CONTRIBUTING.md CHANGELOG.md docs tests \
     ':!docs/internals/spec' ':!tests/data/fuzz' | sort -u | grep -vE "$curves")
@@ -26,8 +26,8 @@ for n in $(missing "$cited" "$entries"); do
     bad=1
 done
 for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/base/metrics.h); do
-    grep -q "^|.*\`$m\`" docs/internals/counters.md docs/metrics.md docs/limits-reference.md && continue
-    echo "the metric $m has no row in docs/internals/counters.md"
+    grep -q "^|.*\`$m\`" docs/reference/counters.md docs/metrics.md docs/limits-reference.md && continue
+    echo "the metric $m has no row in docs/reference/counters.md"
     bad=1
 done
 promises=$(mktemp)

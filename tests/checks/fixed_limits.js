@@ -47,7 +47,7 @@ const ROWS = {
   "nesting of a function's result": [`${constant("include/codec/term/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
 };
 
-const FIXED = "docs/internals/spec/operating.md";
+const FIXED = "docs/reference/operating.md";
 const section = read(FIXED).split("\n## Fixed limits\n")[1].split("\n## ")[0];
 const table = Object.fromEntries([...section.matchAll(/^\| (.*?) \| (.*) \|$/gm)].slice(2).map((row) => row.slice(1)));
 for (const what of new Set([...Object.keys(table), ...Object.keys(ROWS)])) {

@@ -11,21 +11,8 @@ const CONTENTS = "docs/README.md";
 const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
-// The only places where users are pointed into docs/internals, apart from the contents. Each target is background:
-// evidence, methods, or a complete list. Whatever a user has to do belongs in the manual.
-const BACKGROUND = {
-  "docs/performance.md": ["benchmarks.md"],
-  "docs/security.md": ["promises.md", "spec/node-code.md"],
-  "docs/compatibility.md": ["spec/differences.md"],
-  "docs/install.md": ["systems.md"],
-  "docs/metrics.md": ["counters.md"],
-  "docs/monitoring.md": ["health-checks.md"],
-  "docs/limits-reference.md": ["spec/operating.md#fixed-limits"],
-  "docs/troubleshooting.md": ["spec/operating.md#what-a-call-waits-for"],
-  "docs/observer.md": ["diagnostics.md", "spec/operating.md#observers-columns"],
-  "docs/rpc.md": ["diagnostics.md"],
-  "c_src/ops/ctl/ctl_commands.c": ["diagnostics.md"],
-};
+// Only this page and the contents link into docs/internals, for the methods behind the figures.
+const FIGURES = "docs/performance.md";
 const SOURCE_COMMENT = /^\s*(\/?\*|\/\/|%|#)/;
 
 process.chdir(path.join(__dirname, "../.."));
@@ -33,7 +20,7 @@ const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("
 const read = (file) => fs.readFileSync(file, "utf8");
 const prose = (file) => read(file).replace(EXAMPLE, "");
 const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
-const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
+const userPages = pages.filter((f) => /^(README|docs\/(reference\/)?[^/]*)\.md$/.test(f));
 
 function problem(file, text) {
   console.log(`${file}: ${text}`);
@@ -66,7 +53,7 @@ function checkNamedPages() {
 
 function checkInternals(file, text) {
   for (const [, target] of text.matchAll(/\binternals\/([\w/-]+\.md(?:#[\w-]+)?)/g))
-    if (!BACKGROUND[file]?.some((allowed) => target.startsWith(allowed))) problem(file, `it leads users to ${target}`);
+    if (file !== FIGURES || !target.startsWith("benchmarks.md")) problem(file, `it leads users to ${target}`);
 }
 
 // Users read the program's messages, the package's documentation, and all of rel/, but no comment of a source.

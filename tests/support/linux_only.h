@@ -1,4 +1,4 @@
-/* linux_only.h: skips a test of what the portable forms lack (docs/internals/systems.md). */
+/* linux_only.h: skips a test of what the portable forms lack (docs/reference/systems.md). */
 #ifndef BEAMGATE_LINUX_ONLY_H
 #define BEAMGATE_LINUX_ONLY_H
 

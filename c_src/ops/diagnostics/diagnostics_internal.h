@@ -1,6 +1,6 @@
 /*
  * diagnostics_internal.h: what the files behind Diagnostics share. Each has functions of the rpc table, which get a
- * struct diagnostics and append one checked term, bounded as docs/internals/diagnostics.md says.
+ * struct diagnostics and append one checked term, bounded as docs/reference/diagnostics.md says.
  *
  * Rule: a number is measured, or it is 0 because there is nothing of its kind; it is never made up to look like a
  * BEAM's.

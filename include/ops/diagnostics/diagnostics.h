@@ -1,5 +1,5 @@
 /*
- * diagnostics.h: what PhoenixGenApi.Diagnostics answers to other nodes and to the command line; docs/internals/diagnostics.md
+ * diagnostics.h: what PhoenixGenApi.Diagnostics answers to other nodes and to the command line; docs/reference/diagnostics.md
  * explains every key. And what the log is told of the gateway: the start line, and the state on SIGUSR1.
  *
  * All of it only reads, and holds no secret.

@@ -1,4 +1,4 @@
-// How the gateway's code gets to a node, and that docs/internals/spec/node-code.md names all of it.
+// How the gateway's code gets to a node, and that docs/reference/node-code.md names all of it.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
@@ -10,7 +10,7 @@ const { Conn } = require("../client");
 const { passesNodeTests } = require("../support/node_tests");
 const { startWorkers } = require("../support/workers_rig");
 
-const page = fs.readFileSync(path.join(ROOT, "docs/internals/spec/node-code.md"), "utf8");
+const page = fs.readFileSync(path.join(ROOT, "docs/reference/node-code.md"), "utf8");
 const section = page.split("## What runs on your nodes")[1].split("\n## ")[0];
 const LISTED = [...section.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
 const covers = (entry, name) => (entry.endsWith("*") ? name.startsWith(entry.slice(0, -1)) : name === entry);

@@ -1,6 +1,6 @@
 // The code for nodes repeats rules of Bandit, Thousand Island, WebSock, Plug and Phoenix. This file asks them for their
 // limits, defaults, callbacks and options, so it fails when a release changes or adds one. Then serve that rule, or
-// name it in docs/internals/spec/differences.md. `make phoenix` runs this.
+// name it in docs/reference/differences.md. `make phoenix` runs this.
 // @check
 "use strict";
 const assert = require("node:assert/strict");
@@ -16,7 +16,7 @@ const { ROOT, Run, eventually, freePort } = require("../harness");
 const { OWN_PORT, libraries } = require("../support/own_port");
 
 const read = (file) => fs.readFileSync(path.join(ROOT, file), "utf8");
-const [DIFFERENCES] = /\n## A Phoenix application's[^]*?\n## /.exec(read("docs/internals/spec/differences.md"));
+const [DIFFERENCES] = /\n## A Phoenix application's[^]*?\n## /.exec(read("docs/reference/differences.md"));
 let run, app;
 
 // Starts a node and a gateway. `own` and `front` have the port of each endpoint, without and with the gateway.

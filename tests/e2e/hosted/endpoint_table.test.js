@@ -18,7 +18,7 @@ const REAL = Boolean(process.env.PHOENIX_APP);
 const NEWEST = REAL && (process.env.PHOENIX || "1.8") === "1.8";
 const RECORD = NEWEST && Boolean(process.env.RECORD);
 const recorded = RECORD ? {} : JSON.parse(fs.readFileSync(RECORDED, "utf8"));
-// libwebsockets shows the gateway neither pings nor empty pongs. See docs/internals/spec/differences.md.
+// libwebsockets shows the gateway neither pings nor empty pongs. See docs/reference/differences.md.
 const DIFFERENT = Object.fromEntries(
   ["a ping", "an empty ping", "an empty pong"].map((what) => [`handle_control/2 gets ${what}`, "the next frame"]),
 );

@@ -97,7 +97,7 @@ const captures = (text, pattern) => [...text.matchAll(pattern)].map((match) => m
 
 it("the manual has a row for each check, and no other (O-160)", () => {
   const checks = captures(textOf("c_src/server/health/health_checks.c"), /^ {4}\{"(\w+)", [A-Z_]+, \w+\},/gm);
-  const table = textOf("docs/internals/health-checks.md").split("| check | finds |")[1].split("\n\n")[0];
+  const table = textOf("docs/reference/health-checks.md").split("| check | finds |")[1].split("\n\n")[0];
   assert.ok(checks.length > 30);
   assert.deepEqual(captures(table, /^\| `(\w+)` \|/gm).sort(), [...new Set(checks)].sort());
 });

@@ -10,7 +10,7 @@ const { BINARY, Child, ROOT, Run, freePort, httpGet } = require("../harness");
 const { buildUmbrella, inTerminal } = require("../support/run_rig");
 
 const STARTS = Number(process.env.STARTS || 30);
-// Every gateway sets this on its nodes, as docs/internals/spec/node-code.md says.
+// Every gateway sets this on its nodes, as docs/reference/node-code.md says.
 const STOP_HOOK = /, shutdown_func: \{:beamgate_drain_\w+, :stop\}/;
 const fetched = () => spawnSync("sh", [`${ROOT}/tests/interop/otp.sh`, "29"]).status === 0;
 const newest = process.env.ELIXIR_BIN || (fetched() && `${ROOT}/build/otp29/release/bin`);
