@@ -1,6 +1,4 @@
-# Tables from the lines of results.jsonl (run.sh). Where a case has several windows, the one in which other processes
-# of the machine worked least stands for it; starts, and what is measured in turns (the sizes of the function table, clients
-# beside rpc), are represented by their median.
+# Holds the lines of results.jsonl (run.sh) against their budgets. A case with several windows is represented by its median.
 
 function number(text, key) {
     if (!match(text, "\"" key "\":[-0-9.]+"))
@@ -27,15 +25,15 @@ function process(text, name, key) {
 
 function fixed(v, digits) { return v == "-" ? "-" : sprintf("%." digits "f", v) }
 
-# The line of the case whose field[] is the least (at 0) or the median (at 0.5).
-function pick(key, at,    i, j, n, less, found) {
+# The line of the case whose field[] is the median.
+function pick(key,    i, j, n, less, found) {
     n = count[key]
     for (i = 1; i <= n; i++) {
         less = 0
         for (j = 1; j <= n; j++)
             if (field[key, j] + 0 < field[key, i] + 0 || (field[key, j] + 0 == field[key, i] + 0 && j < i))
                 less++
-        if (less == int((n - 1) * at))
+        if (less == int((n - 1) / 2))
             found = i
     }
     return line[key, found]
@@ -55,19 +53,6 @@ function pick(key, at,    i, j, n, less, found) {
         field[key, n] = process($0, "gateway", "us_per_request")
     if (label ~ /^echo_(alone|rpc_.*)$/)
         field[key, n] = number($0, "p99_us")
-}
-
-function load_row(key,    l, us, top) {
-    l = pick(key, key ~ /^echo_(of_|alone|rpc_)/ ? 0.5 : 0)
-    us = process(l, "gateway", "us_per_request")
-    top = ("ceiling " number(l, "connections")) in count ? \
-        process(pick("ceiling " number(l, "connections"), 0), "gateway", "us_per_request") : 0
-    cpu[key] = us
-    printf "| %-14s | %5s | %9s | %7s | %7s | %8s | %6s | %8s | %8s | %7s | %7s |\n", text_of(l, "label"),
-        number(l, "connections"), fixed(number(l, "per_second"), 0), fixed(number(l, "p50_us"), 0),
-        fixed(number(l, "p99_us"), 0), fixed(us, 2), fixed(process(l, "gateway", "user_percent"), 0),
-        fixed(process(l, "node", "us_per_request"), 2), fixed(process(l, "loadgen", "us_per_request"), 2),
-        (top > 0 ? sprintf("%.2f", us / top) : "-"), fixed(number(l, "others_percent"), 0)
 }
 
 function budget_heading() {
@@ -142,44 +127,6 @@ function cpu_budgets(    c) {
     }
 }
 
-# One gateway of the case compare: CPU time per call of the gateway and of the node, and both as multiples of what this
-# program took by rex in the same round.
-function compare_row(what, name, which,    key, base, i, n, gw, node, gw_ratio, node_ratio, rate) {
-    key = "compare_" name "_" which
-    base = "compare_rex_" which
-    if (!(key in count))
-        return
-    n = count[key]
-    for (i = 1; i <= n; i++) {
-        gw[i] = process(line[key, i], "gateway", "us_per_request") + 0
-        node[i] = process(line[key, i], "node", "us_per_request") + 0
-        rate[i] = number(line[key, i], "per_second") + 0
-        gw_ratio[i] = gw[i] / process(line[base, i], "gateway", "us_per_request")
-        node_ratio[i] = node[i] / process(line[base, i], "node", "us_per_request")
-    }
-    spread(rate, n, 0)
-    printf "| %-28s | %-13s | %9.0f ", what, (name == "baseline" ? "baseline, rex" : name), MEDIAN
-    printf "| %21s | %19s | %21s | %19s |\n", spread(gw, n, 1), spread(gw_ratio, n, 2), spread(node, n, 1),
-        spread(node_ratio, n, 2)
-}
-
-function compare_rows(what, which) {
-    compare_row(what, "baseline", which)
-    compare_row(what, "rex", which)
-    compare_row(what, "erpc", which)
-}
-
-function comparison() {
-    if (!("compare_rex_echo 64" in count))
-        return
-    print "\n| medians of the rounds        | way           | answers/s |   gateway us per call |           times rex |      node us per call |           times rex |"
-    print "| ---                          | ---           |       --: |                   --: |                 --: |                   --: |                 --: |"
-    compare_rows("echo, 64 connections", "echo 64")
-    compare_rows("echo, 256 connections", "echo 256")
-    compare_rows("five arguments, two limits", "checked 64")
-    compare_rows("list_users, 50 maps", "maps 64")
-}
-
 # Windows of two cases that were measured in turns, by pairs: the median of how much more the first has.
 function growth(what, key, base, limit,    i, n, sorted) {
     n = count[key] < count[base] ? count[key] : count[base]
@@ -193,25 +140,9 @@ function growth(what, key, base, limit,    i, n, sorted) {
         (sorted[int((n + 1) / 2)] - 1) * 100, limit, "", n, (sorted[1] - 1) * 100, (sorted[n] - 1) * 100
 }
 
-function load_rows(    i, any) {
-    for (i = 1; i <= keys; i++) {
-        if (order[i] ~ /^(idle|start |budget_|compare_)/)
-            continue
-        if (!any++)
-            load_heading()
-        load_row(order[i])
-    }
-}
-
-function load_heading() {
-    print "| case           | conns | answers/s |  p50 us |  p99 us | gw us/rq | user % | node us  | load us  | x echo  | others% |"
-    print "| ---            |   --: |       --: |     --: |     --: |      --: |    --: |      --: |      --: |     --: |     --: |"
-}
-
 END {
-    load_rows()
     for (i = 1; i <= keys; i++) {
-        l = pick(order[i], 0.5)
+        l = pick(order[i])
         if (order[i] ~ /^idle/) {
             bytes = number(l, "bytes_per_connection")
             if (order[i] ~ /^idle /)
@@ -230,12 +161,7 @@ END {
         }
     }
     cpu_budgets()
-    comparison()
-    if (cpu["echo_of_10 64"] > 0 && cpu["echo_of_10000 64"] > 0) {
-        budget_heading()
-        printf "| %-52s | %8.0f %% | %9s | %5s |\n", "growth of echo from 10 to 10,000 functions",
-            (cpu["echo_of_10000 64"] / cpu["echo_of_10 64"] - 1) * 100, "none", ""
-    }
+    growth("gateway CPU: 10,000 functions, or 10", "echo_of_10000 64", "echo_of_10 64", "none")
     growth("clients' p99: 5,000 rpc/s here, or to another node", "echo_rpc_gateway 64", "echo_rpc_service 64", "20 %")
     growth("clients' p99: 5,000 rpc/s here, or no calls at all", "echo_rpc_gateway 64", "echo_alone 64", "20 %")
     growth("clients' p99: 5,000 rpc/s elsewhere, or none", "echo_rpc_service 64", "echo_alone 64", "")

@@ -1,28 +1,20 @@
 #!/bin/sh
-# Measures the gateway on loopback beside a bare libwebsockets echo, and prints tables. Starts an epmd, a service node
-# and gateways of its own, and ends those and nothing else, by process id.
+# Measures the gateway on loopback, and prints tables. Starts an epmd, a service node and gateways of its own, and ends
+# those and nothing else, by process id. Each case feeds a figure of a page, or a budget (docs/internals/benchmarks.md).
 #
 # Usage: run.sh BUILD_DIR      (make bench)
-#   QUICK=1      two minutes in all: one window a case, the widest cases only
-#   WINDOW=3     seconds of each measured window     REPEAT=1   windows per case at most: one in which other processes
-#                took less than a tenth of a core ends the case; of several the least disturbed is shown
-#   ROUNDS=5     of the cases budget and compare
-#   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
-#   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys overwrites releases phoenix pages
-#   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
-#   ONLY=performance   does that, and then measures all else on that page
-#   ONLY=wide       needs a git clone, and runs only when it is named
-#   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
-#   ONLY=notices    needs PostgreSQL, and runs only when it is named; notices.js lists its settings
-#   ONLY=records    needs PostgreSQL, and runs only when it is named; records.js lists its settings
-#   ONLY=messages   needs hex or DEPS_DIR, and runs only when it is named; messages.js lists its settings
-#   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
-#   ONLY=live       takes ten minutes, and runs only when it is named; live.js lists its settings
-#   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
-#   ONLY=costly_address   takes ten minutes, and runs only when it is named
-#   ONLY=instructions   needs valgrind, and runs only when it is named
-#   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
+#   ONLY="idle tls"  chooses cases. Those in $usual below run by default, and these only when they are named:
+#       costs          measures and rewrites each row under Costs in docs/performance.md
+#       performance    does that, and then measures all else on that page
+#       overload, notices, records, guide   need PostgreSQL; each one's script lists its settings
+#       messages       needs hex or DEPS_DIR
+#       wide           needs a git clone
+#       instructions   needs valgrind
+#       large, costly_address, soak_memory, scale   take long
+#   QUICK=1      one window a case, and the widest cases only
+#   WINDOW=3     seconds of each measured window
+#   ROUNDS=5     of the cases that take turns
+#   BASELINE=path/to/beamgate   another program, which the cases edge, gen_api and overload measure beside this one
 #   ELIXIR_BIN=folder   another Elixir and OTP for the nodes
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -36,17 +28,17 @@ window=${WINDOW:-${quick:+1.5}}
 window=${window:-3}
 warmup=${quick:+0.5}
 warmup=${warmup:-1}
-repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
+usual="budget functions discovery rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups http
+    batch exposed compile_time dashboard gen_api deploys phoenix pages"
+only=$(echo ${ONLY:-$usual})
 if [ "$only" = costs ] || [ "$only" = performance ]; then
     export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
     [ "$only" = costs ] || only="deploys overload"
     only="$only gen_api records messages guide pages"
 fi
 [ -z "${ELIXIR_BIN:-}" ] || PATH=$ELIXIR_BIN:$PATH
-connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
 starts=${quick:+3}
@@ -98,21 +90,11 @@ wait_for() { # TEXT FILE: until the file holds the text, at most 15 seconds
 
 wants() { case " $only " in *" $1 "*) return 0 ;; esac; return 1; }
 
-disturbed() { # did other processes take a tenth of a core or more in the last window?
-    others=$(tail -n 1 "$results" | sed 's/.*"others_percent":\([0-9]*\).*/\1/')
-    [ "$others" -ge 10 ]
-}
-
-load() { # LABEL ARG...: windows of the load generator, their lines added to the results
+load() { # LABEL ARG...: one window of the load generator, whose line is added to the results
     label=$1
     shift
-    i=0
-    while [ $i -lt "$repeat" ]; do
-        "$loadgen" --json --label "$label" --seconds "$window" --warmup "$warmup" --service bench_service "$@" \
-            >> "$results" || die "case $label failed"
-        disturbed || break
-        i=$((i + 1))
-    done
+    "$loadgen" --json --label "$label" --seconds "$window" --warmup "$warmup" --service bench_service "$@" \
+        >> "$results" || die "case $label failed"
 }
 
 start_node() {
@@ -168,50 +150,17 @@ start_echo() {
     wait_for listening "$dir/echo.log"
 }
 
-ceiling() {
-    start_echo
-    for c in $connections; do
-        load ceiling --mode echo --port "$echo_port" --connections "$c" --pid "gateway=$echo_pid"
-    done
-    stop "$echo_pid" KILL
-}
-
 some() { if [ -n "$quick" ]; then echo "$1"; else echo "$2"; fi; }
-
-rex_cases() {
-    start_gateway rex 3
-    wants echo && requests echo "$connections" --mode request --payload-template echo
-    wants list && requests list_users "$(some 64 "$connections")" --mode request --payload-template list_users
-    wants heartbeat && requests heartbeat "$(some 64 "$connections")" --mode heartbeat --inflight 1
-    wants pipeline && requests echo_x16 64 --inflight 16 --payload-template echo
-    wants join && requests join 16 --mode join --inflight 1
-    stop "$gateway" TERM
-}
-
-spawn_cases() {
-    start_gateway spawn 3
-    requests spawn_echo "$(some 64 "$connections")" --mode request --payload-template echo
-    [ -n "$quick" ] || requests spawn_list 64 --mode request --payload-template list_users
-    stop "$gateway" TERM
-}
 
 # Five typed arguments and a permission; then also two rate limits, which hold and never refuse.
 checked='{"service":"bench_service","request_type":"checked","request_id":"r$ID","args":{"msg":"m$ID","n":42,
     "tags":["red","green"],"at":"2026-01-02T03:04:05.678+07:00","id":"550e8400-e29b-41d4-a716-446655440000"}}'
 limit="key: user_id, max_requests: 1000, window_ms: 1"
 limits="rate_limiter: {global_limits: [{$limit}], api_limits: [{service: bench_service, request_type: checked, $limit}]}"
-checked_cases() {
-    start_gateway rex 3
-    requests checked "$(some 64 "64 256")" --mode request --payload-template "$checked"
-    stop "$gateway" TERM
-    start_gateway rex 3 "$limits"
-    requests checked_limited "$(some 64 "64 256")" --mode request --payload-template "$checked"
-    stop "$gateway" TERM
-}
 
 # CASE CONNECTIONS: one window of what the budgets of CPU time are about; the bare echo is one of them, the bare rex call another.
 budget_window() {
-    window=1 warmup=0.3 repeat=1
+    window=1 warmup=0.3
     case $1 in
     echo) load "budget_echo" --port "$echo_port" --connections "$2" --pid "gateway=$echo_pid" --mode echo ;;
     call) requests budget_call "$2" --mode request --payload-template echo ;;
@@ -248,44 +197,11 @@ budget_case() {
     port=$limited_port
 }
 
-compare_window() { # NAME:PORT:PID CASE
-    name=${1%%:*} gateway=${1##*:} port=${1#*:}
-    port=${port%:*} window=1 warmup=0.3 repeat=1
-    case $2 in
-    echo) requests "compare_${name}_echo" "64 256" --mode request --payload-template echo ;;
-    checked) requests "compare_${name}_checked" 64 --mode request --payload-template "$checked" ;;
-    maps) requests "compare_${name}_maps" 64 --mode request --payload-template list_users ;;
-    esac
-}
-
-# The ways to call, and another program by rex, which every release has. All are up at a time and take turns at being first.
-compare_case() {
-    first_port=$port
-    set --
-    for name in ${BASELINE:+baseline} rex erpc; do
-        port=$((port + 3))
-        case $name in
-        baseline) program=$BASELINE && start_gateway rex 3 "$limits" ;;
-        *) program=$build/beamgate && start_gateway "$name" 3 "$limits" ;;
-        esac
-        set -- "$@" "$name:$port:$gateway"
-    done
-    for turn in $(seq "$rounds"); do
-        for which in echo checked maps; do
-            for one in "$@"; do (compare_window "$one" "$which") || exit 1; done
-        done
-        set -- "$@" "$1"
-        shift
-    done
-    for one in "$@"; do stop "${one##*:}" TERM; done
-    port=$first_port
-}
-
 # A gateway for each size of the table, all up at a time and measured in turns: what else the machine does meets all.
 function_cases() {
     first_port=$port
     gateways=
-    for f in 10 100 10000; do
+    for f in 10 10000; do
         start_gateway rex $f
         gateways="$gateways $gateway"
         port=$((port + 3))
@@ -293,8 +209,8 @@ function_cases() {
     for turn in $(some 1 "1 2 3 4 5"); do
         port=$first_port
         for gateway in $gateways; do
-            case $port in $first_port) f=10 ;; $((first_port + 3))) f=100 ;; *) f=10000 ;; esac
-            repeat=1 requests "echo_of_$f" 64 --mode request --payload-template echo
+            case $port in $first_port) f=10 ;; *) f=10000 ;; esac
+            requests "echo_of_$f" 64 --mode request --payload-template echo
             port=$((port + 3))
         done
     done
@@ -352,8 +268,8 @@ discovery_case() {
         for one in "$@"; do
             gateway=${one##*:} port=${one#*:}
             port=${port%:*}
-            repeat=1 requests "budget_${one%%:*}_one" 64 --mode request --payload-template echo
-            repeat=1 requests "budget_${one%%:*}_all" 64 --mode request --payload-template "$anywhere"
+            requests "budget_${one%%:*}_one" 64 --mode request --payload-template echo
+            requests "budget_${one%%:*}_all" 64 --mode request --payload-template "$anywhere"
         done
         set -- "$2" "$3" "$1"
     done
@@ -384,7 +300,7 @@ beside_calls() {
         pids="$pids $calls"
         sleep 1.2
     fi
-    repeat=1 requests "$2" 64 --mode request --payload-template echo
+    requests "$2" 64 --mode request --payload-template echo
     [ -z "$calls" ] || wait "$calls" || die "case rpc failed"
 }
 
@@ -435,8 +351,8 @@ hosted_case() {
     for turn in $(some 1 "1 2 3 4 5"); do
         for which in $([ $((turn % 2)) = 0 ] && echo hosted function || echo function hosted); do
             case $which in
-            hosted) repeat=1 requests budget_hosted 64 --rate 8000 --mode reply --topic room:bench --event echo --payload-template "$payload" ;;
-            function) repeat=1 requests budget_function 64 --rate 8000 --mode request --payload-template "$payload" ;;
+            hosted) requests budget_hosted 64 --rate 8000 --mode reply --topic room:bench --event echo --payload-template "$payload" ;;
+            function) requests budget_function 64 --rate 8000 --mode request --payload-template "$payload" ;;
             esac
         done
     done
@@ -488,13 +404,8 @@ phoenix_case() {
     "$@"
 }
 
-wants ceiling && ceiling
 start_node
-case " $only " in *" echo "* | *" list "* | *" heartbeat "* | *" pipeline "* | *" join "*) rex_cases ;; esac
-wants checked && checked_cases
 wants budget && budget_case
-wants compare && compare_case
-wants spawn && spawn_cases
 wants functions && function_cases
 wants discovery && discovery_case
 wants rpc && rpc_case
@@ -520,15 +431,9 @@ if wants edge && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/edge.js" || die "case edge failed"
 fi
-if wants large && [ -n "${ONLY:-}" ]; then
+if wants large; then
     echo
     BEAMGATE="$build/beamgate" node "$here/large.js" || die "case large failed"
-fi
-if wants peer; then
-    [ -x "${PEER:-}" ] || die "ONLY=peer needs PEER=program"
-    echo
-    ulimit -n "$(ulimit -Hn)"
-    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/peer.js" || die "case peer failed"
 fi
 if wants workers; then echo && workers_case; fi
 if wants wake_ups; then
@@ -543,7 +448,6 @@ if wants instructions; then
     echo
     BEAMGATE="$build/beamgate" node "$here/instructions.js" || die "case instructions failed"
 fi
-if wants micro; then echo && "$build/bench/micro"; fi
 if wants http; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/http.js" || die "case http failed"
@@ -552,21 +456,9 @@ if wants batch; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/batch.js" || die "case batch failed"
 fi
-if wants one_worker; then
-    echo
-    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/one_worker.js" || die "case one_worker failed"
-fi
-if wants fleet; then
-    echo
-    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/fleet.js" || die "case fleet failed"
-fi
 if wants dashboard; then
     echo
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/dashboard.js") || die "case dashboard failed"
-fi
-if wants specs; then
-    echo
-    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/specs.js" "$checked" || die "case specs failed"
 fi
 if wants exposed; then
     echo
@@ -575,10 +467,6 @@ fi
 if wants compile_time; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/compile_time.js" || die "case compile_time failed"
-fi
-if wants memory && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
-    echo
-    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/memory.js") || die "case memory failed"
 fi
 if wants soak_memory; then
     echo
@@ -590,8 +478,8 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys overwrites releases overload; do
-    wants $each || { { [ $each = overwrites ] || [ $each = releases ]; } && wants deploys; } || continue
+for each in gen_api deploys overload; do
+    wants $each || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then
@@ -618,9 +506,7 @@ fi
 if wants overload; then
     shop=$(dirname "$build")/shop
     release_of shop > "$dir/release.txt" 2>&1 || die "tests/bench/shop cannot be built: $(tail -n 3 "$dir/release.txt")"
-    for each in database busy_node; do
-        BEAMGATE="$build/beamgate" node "$here/$each.js" "$shop/release/bin/shop" || die "case $each failed"
-    done
+    BEAMGATE="$build/beamgate" node "$here/database.js" "$shop/release/bin/shop" || die "case database failed"
 fi
 blog_release() ( # NAME
     export MIX_ENV=prod MIX_BUILD_PATH="$blog/$1/app" MIX_DEPS_PATH="$blog/deps" HOME="$home"
@@ -654,9 +540,6 @@ unpack_last_release() {
 if wants wide; then
     unpack_last_release || die "case wide needs a git clone"
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wide.js" "$last_release" || die "case wide failed"
-fi
-if wants live; then
-    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/live.js") || die "case live failed"
 fi
 if wants guide; then
     guide=$(dirname "$build")/guide

@@ -65,12 +65,9 @@ async function main(run) {
   }
 }
 
-if (require.main === module)
-  Run.start()
-    .then((run) => main(run).finally(() => run.stop()))
-    .catch((e) => {
-      console.error(e);
-      process.exit(1);
-    });
-
-module.exports = { settings };
+Run.start()
+  .then((run) => main(run).finally(() => run.stop()))
+  .catch((e) => {
+    console.error(e);
+    process.exit(1);
+  });

@@ -66,7 +66,7 @@ defmodule Board do
     Enum.each(:pg.get_members(scope.user), &send(&1, {:updated, title}))
   end
 
-  # tests/bench/live.js needs the default timeout, and a list that everybody follows on a distant database.
+  # These have the default timeout. `front` is a list that everybody follows, on a distant database.
   @spec save(Scope.t(), String.t()) :: :ok
   @expose allow: :any_authenticated, timeout: 5000
   def save(scope, title), do: put(scope, title)

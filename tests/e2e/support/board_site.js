@@ -17,7 +17,7 @@ const shell = promisify(exec);
 let started = 0;
 
 // Resolves with the parts of both releases: `binary`, the folder `ebin` with Board, and `client`.
-async function buildReleases(run, earlierProgram = RELEASE.program) {
+async function buildReleases(run) {
   const earlier = `${run.dir}/earlier`;
   fs.mkdirSync(`${run.dir}/database`);
   fs.mkdirSync(earlier);
@@ -29,7 +29,7 @@ async function buildReleases(run, earlierProgram = RELEASE.program) {
     const source = fs.existsSync(whole) ? fs.readFileSync(whole, "utf8") : clientSource(cwd);
     return { binary, ebin, client: runInThisContext(compileClient(source)) };
   }
-  return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, earlierProgram) };
+  return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, RELEASE.program) };
 }
 
 class BoardSite {

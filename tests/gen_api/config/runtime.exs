@@ -27,16 +27,6 @@ if port = System.get_env("DEPLOYED_PORT") do
     server: true
 end
 
-# The second part of that benchmark does the same with the two releases of a shop.
-if System.get_env("SHOP_GATEWAY") do
-  name = "pulled_asked"
-  service = %{service: name, nodes: {TwoReleases, :nodes, []}, module: TwoReleases, function: :get_config, args: [name]}
-  config :phoenix_gen_api, :gen_api, service_configs: [service], pull_interval: 3_000
-end
-
-# PhoenixGenApi's gateway takes seconds to stop, which would hide the length of a node's own stop.
-if System.get_env("SHOP_LEDGER"), do: config(:phoenix_gen_api, client_mode: true)
-
 # `make bench ONLY=overload` runs it as the gateway of a service with a pool, and as that service's nodes. Logging
 # thousands of errors a second would take the cores from what is measured.
 if System.get_env("POOLED_NODES") do

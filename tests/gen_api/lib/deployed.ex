@@ -4,16 +4,10 @@ defmodule Deployed do
   @moduledoc false
 
   def start(_type, _args) do
-    if ms = System.get_env("DEPLOYED_BOOT_MS") do
-      IO.puts("#{node()} boots")
-      Process.sleep(String.to_integer(ms))
-    end
-
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
     web = [ledger, {Phoenix.PubSub, name: Deployed.PubSub}, Deployed.Endpoint, {Task, &join/0}]
     children = if System.get_env("DEPLOYED_PORT"), do: web, else: []
-    shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
-    Supervisor.start_link(children ++ shop ++ pooled(), strategy: :one_for_one)
+    Supervisor.start_link(children ++ pooled(), strategy: :one_for_one)
   end
 
   def stop(_state), do: :ok
@@ -24,11 +18,6 @@ defmodule Deployed do
       %{"POOLED_NODES" => _} -> [Pooled]
       _ -> []
     end
-  end
-
-  defp push do
-    for name <- ~w(beamgate gateway), do: :ok = elem(TwoReleases.push(:"#{name}@127.0.0.1", "pushed_asked"), 0)
-    IO.puts("#{node()} has pushed")
   end
 
   # As libcluster's strategy LocalEpmd does.
@@ -52,7 +41,7 @@ defmodule Deployed do
       response_type: :sync
     }
 
-    {:ok, [config, %{config | request_type: "note", response_type: :none}]}
+    {:ok, [config]}
   end
 
   def work(id, ms) do

@@ -1,8 +1,8 @@
 defmodule TwoReleases do
   @moduledoc """
-  Two releases of one service, for the tests and the benchmark of deploys. SHOP_RELEASE says which one a node runs. Each
-  is right by itself, and clients send the same requests to both. A FunConfig of the other release makes a function
-  fail, exchange its arguments, or lose its check of the user.
+  Two releases of one service. SHOP_RELEASE says which one a node runs. Each is right by itself, and clients send the
+  same requests to both. A FunConfig of the other release makes a function fail, exchange its arguments, or lose its
+  check of the user.
 
   A service's name says how it is delivered and how it names its nodes, as in `pushed_list`.
   """
@@ -80,8 +80,7 @@ defmodule TwoReleases do
     if release() == number, do: answer(value, info), else: :erlang.error(:undef)
   end
 
-  defp answer(value, info) do
-    if ledger = System.get_env("SHOP_LEDGER"), do: File.write!(ledger, "#{info.request_id}\n", [:append])
+  defp answer(value, _info) do
     {:ok, %{node: hd(String.split("#{node()}", "@")), release: release(), value: value}}
   end
 end

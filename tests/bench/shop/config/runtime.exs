@@ -8,9 +8,3 @@ config :shop, Shop.Repo,
   username: "shop",
   database: "postgres",
   pool_size: 2
-
-config :shop, Shop.Endpoint,
-  adapter: Bandit.PhoenixAdapter,
-  http: [ip: {127, 0, 0, 1}, port: String.to_integer(System.get_env("SHOP_PORT", "0"))],
-  pubsub_server: Shop.PubSub,
-  server: true

@@ -6,7 +6,7 @@ end
 defmodule Shop do
   @moduledoc """
   Functions whose queries sleep in PostgreSQL, so that the pool sets their capacity, and not the machine.
-  POOLED_NODES is the number of nodes, of which the last can be made to hang. With SHOP_PORT it serves `Shop.Endpoint`.
+  POOLED_NODES is the number of nodes, of which the last can be made to hang.
   """
   use Application
 
@@ -14,9 +14,7 @@ defmodule Shop do
   def start(_type, _args) do
     :persistent_term.put(:query_us, :counters.new(2, []))
     :ok = :telemetry.attach(Shop, [:shop, :repo, :query], &Shop.note_query/4, nil)
-    web = [{Phoenix.PubSub, name: Shop.PubSub}, Shop.Endpoint]
-    children = if System.get_env("SHOP_PORT"), do: web, else: [Shop.Repo]
-    Supervisor.start_link(children, strategy: :one_for_one) |> tap(fn _ -> IO.puts("the pool is ready") end)
+    Supervisor.start_link([Shop.Repo], strategy: :one_for_one) |> tap(fn _ -> IO.puts("the pool is ready") end)
   end
 
   @spec configs() :: {:ok, [struct]}
