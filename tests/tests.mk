@@ -37,9 +37,10 @@ deps: ## install from Debian and npm what all tests need
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
 build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex) build/service/.made
-	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -pa build/service -o $(@D) $(filter %.ex,$^) && touch $@
+	$(Q)rm -rf $(@D) && mkdir -p $(@D) && cp build/service/Elixir.Beamgate.Service.Runtime.*.beam $(@D)
+	$(Q)SHARE_BEAMGATE_RUNTIME=1 elixirc -pa build/service -o $(@D) $(filter %.ex,$^) && touch $@
 
-# Beamgate.Service has a folder of its own, since a node must do without it.
+# Beamgate.Service has a folder of its own, since a node needs only its runtime.
 build/service/.made: $(wildcard $(addprefix erl_src/lib/beamgate/,service.ex service/*.ex service/runtime/*.ex \
 		files.ex files/*.ex logger.ex))
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@

@@ -38,6 +38,9 @@ const TIMED = Boolean(process.env.TIMED);
 const IS_UNTIMED_TEST = !TIMED && require.main?.filename.endsWith(".test.js");
 const THRIFTY_VM = { ERL_COMPILER_OPTIONS: "no_ssa_opt", ERL_FLAGS: "+sbwt none +sbwtdcpu none +sbwtdio none" };
 
+// A service that a test compiles without Mix then calls the runtime in build/erl, as a project's calls the package's.
+process.env.SHARE_BEAMGATE_RUNTIME = "1";
+
 const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
 let ownVersion;
 const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));

@@ -83,7 +83,8 @@ dialyze() {
     if [[ $(dialyzer --help) == *-Wno_unknown* ]]; then options+=(-Wno_unknown); fi
     out=$(mktemp -d)
     { grep '\.erl$' <<<"$sources" || true; } | run erlc -Werror +debug_info +warn_missing_spec -o "$out" &&
-        { grep '\.ex$' <<<"$sources" || true; } | run elixirc --warnings-as-errors -pa build/erl -o "$out" &&
+        { grep '\.ex$' <<<"$sources" || true; } |
+        run elixirc --warnings-as-errors --ignore-module-conflict -pa build/erl -o "$out" &&
         called_modules "$out" "${paths[@]}" |
         run dialyzer "${options[@]}" --build_plt --output_plt "$out/called.plt" &&
         dialyzer "${options[@]}" --no_check_plt --plt "$out/called.plt" "$out"
