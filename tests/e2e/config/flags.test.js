@@ -8,7 +8,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, Child, Run, freePort, httpGet } = require("../harness");
+const { BINARY, Child, Run, eventually, freePort, httpGet } = require("../harness");
 
 const SERVICE = ["--service", "demo=DemoService.Supporter.get_config", "--service-arg", "demo"];
 const DEMO = [...SERVICE, "--service-node", "svc@127.0.0.1"];
@@ -171,4 +171,24 @@ describe("beamgate ctl without options (N-070)", { skip }, () => {
 it("an abbreviation of a flag of ctl means that flag", () => {
   const health = (flag) => once(["ctl", "health", flag, path.join(run.dir, "absent")]).stderr;
   assert.equal(health("--s"), health("--socket"));
+});
+
+it("answers the running calls of a node that gets SIGTERM, with only flags", async () => {
+  const node = await run.beam("stopping");
+  await node.run(`defmodule Gate do
+    def get_config, do: {:ok, [TestPusher.fun("gate", "pass", :pass, [], mfa: {Gate, :pass, []}, timeout: 300_000)]}
+    def pass, do: :ets.insert(Gate, {self()}) && receive(do: (:go -> {:ok, true}))
+  end
+  Agent.start(fn -> :ets.new(Gate, [:named_table, :public]) end)`);
+  const flags = `--service gate=Gate.get_config --service-node ${node.node} --auth param:user_id`;
+  const gateway = await start(flags.split(" "));
+  const conns = await Promise.all(Array.from({ length: 20 }, async () => (await Conn.open(gateway)).join()));
+  const request = { service: "gate", request_type: "pass", request_id: "1" };
+  for (const conn of conns) conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+  await eventually(async () => (await node.run(":ets.info(Gate, :size)")) === "20", "all calls run");
+  node.process.kill("SIGTERM");
+  await gateway.waitLine(/node is stopping/);
+  await node.run("for {pid} <- :ets.tab2list(Gate), do: send(pid, :go)");
+  for (const conn of conns) assert.equal((await conn.recvJson())[4].result, true);
+  await node.exited;
 });

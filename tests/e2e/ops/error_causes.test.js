@@ -1,4 +1,4 @@
-// The slips of a developer's day: each tool names the cause that the gateway knows (S-057, P-057, E-201).
+// `ctl`, the log, the console and health name the cause of a developer's mistake (S-057, P-057, E-201).
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
