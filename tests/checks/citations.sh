@@ -2,8 +2,7 @@
 # Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
 # the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
 # Every metric must have a row in docs/reference/counters.md, docs/metrics.md or docs/limits-reference.md.
-# Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
-# tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
+# Every promise of tests/data/promises.txt must name tests that exist.
 # pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
 # log_causes.js checks that each error in the log has a reason or a hint.
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
@@ -30,26 +29,20 @@ for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/base/metrics.h)
     echo "the metric $m has no row in docs/reference/counters.md"
     bad=1
 done
-promises=$(mktemp)
-trap 'rm -f "$promises"' EXIT
-sed -n '/^| promise | test |$/,/^$/p' docs/internals/promises.md | grep -v '^| promise\|^| ---\|^$' >"$promises"
-[ -s "$promises" ] || { echo "docs/internals/promises.md promises nothing"; bad=1; }
-while IFS= read -r row; do
-    tests=$(printf '%s\n' "$row" | sed 's/^| [^|]* | \(.*\) |$/\1/' | grep -o '`[^`]*`' | tr -d '`')
-    [ -n "$tests" ] || { echo "no test for the promise: $row"; bad=1; }
-    while IFS= read -r t; do
-        file=${t%%: *} name=${t#*: }
-        case $file in
-        fuzz_*) [ -f "tests/fuzz/$file.c" ] && continue ;;
-        test_*) grep -qrF --include="$file.c" "void $name(" tests/unit && continue ;;
-        *) sed 's/[$]{[^}]*}/…/g' tests/e2e/*/"$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
-        esac
-        echo "the test of a promise does not exist: $t"
-        bad=1
-    done <<EOT
-$tests
+awk '/^#|^$/ { next } /^ / { bare = ""; next } { if (bare) exit; bare = $0 }
+    END { if (bare || !NR) { print "no test for the promise: " bare; exit 1 } }' tests/data/promises.txt || bad=1
+while IFS= read -r t; do
+    file=${t%%: *} name=${t#*: }
+    case $file in
+    fuzz_*) [ -f "tests/fuzz/$file.c" ] && continue ;;
+    test_*) grep -qrF --include="$file.c" "void $name(" tests/unit && continue ;;
+    *) sed 's/[$]{[^}]*}/…/g' tests/e2e/*/"$file.test.js" | grep -qF -- "$(printf %s "$name" | sed 's/[$]{[^}]*}/…/g')" && continue ;;
+    esac
+    echo "the test of a promise does not exist: $t"
+    bad=1
+done <<EOT
+$(sed -n 's/^  *//p' tests/data/promises.txt)
 EOT
-done <"$promises"
 tested=$(git grep -hoIE '\b[EF][-_][0-9]{3,4}\b' -- tests erl_src ':!tests/checks/citations.*' ':!tests/data' | tr _ - | sort -u)
 untested=$(grep -oE '^[EF]-[0-9]{3,4} .' tests/checks/citations.untested | cut -d' ' -f1 | sort)
 stated=$(grep -hoE '\*\*[EF]-[0-9]{3,4}\*\*' docs/internals/spec/*.md | tr -d '*' | sort -u)

@@ -1,6 +1,6 @@
 /*
  * thresholds.h: draws sizes on both sides of a size at which the program changes its way. The thresholds are read from
- * the sources, so a test follows a constant that changes, and fails if it is gone. docs/internals/testing.md lists
+ * the sources, so a test follows a constant that changes, and fails if it is gone. tests/data/thresholds.txt lists
  * them.
  */
 #ifndef BEAMGATE_THRESHOLDS_H

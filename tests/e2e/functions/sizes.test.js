@@ -1,5 +1,5 @@
 // Whatever way a size makes the gateway take, a client gets what it gets for a small one. The sizes are drawn around
-// each threshold for which docs/internals/testing.md names this file.
+// each threshold for which tests/data/thresholds.txt names this file.
 // @again
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,5 @@
 // Whatever way a size makes the gateway take, an application's frames and pages arrive whole. The sizes are drawn
-// around each threshold for which docs/internals/testing.md names this file. The nodes speak TLS here.
+// around each threshold for which tests/data/thresholds.txt names this file. The nodes speak TLS here.
 // @again
 "use strict";
 const assert = require("node:assert/strict");

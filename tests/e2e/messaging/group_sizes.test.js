@@ -1,5 +1,5 @@
 // Presences and relay groups equal a plain list after every step, although many are handled in pieces. Their numbers
-// are drawn around each threshold for which docs/internals/testing.md names this file.
+// are drawn around each threshold for which tests/data/thresholds.txt names this file.
 // @again
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,5 @@
 // Attacks on the client port, each with its stated bound on the gateway's memory and CPU, and with a witness who goes on
-// being served. docs/internals/promises.md names these tests beside what is promised.
+// being served. tests/data/promises.txt names these tests beside what is promised.
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,4 +1,4 @@
-// What the tests of sizes share: the thresholds of docs/internals/testing.md, and drawn values on both sides of them.
+// What the tests of sizes share: the thresholds of tests/data/thresholds.txt, and drawn values on both sides of them.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -11,13 +11,12 @@ const SEED = Number(process.env.SEED || 1);
 const ALL_WAYS = Boolean(process.env.ALL_WAYS);
 const HEAD_BYTES = 400; // what a frame, a term or a response has at most beside a test's text
 
-// Returns the rows of the page's table under that heading. Their constants have been looked up in the sources.
+// Returns the rows of the file under that heading. Their constants have been looked up in the sources.
 function rowsUnder(heading) {
-  const [, table] = fs.readFileSync(`${ROOT}/docs/internals/testing.md`, "utf8").split(`\n### ${heading}\n`);
-  const rows = table.split("\n#")[0].match(/^\| `.*/gm);
+  const [, table] = fs.readFileSync(`${ROOT}/tests/data/thresholds.txt`, "utf8").split(`\n[${heading}]\n`);
+  const rows = table.split("\n[")[0].match(/^\w.*/gm);
   return rows.map((row) => {
-    const quotedIn = (cell) => cell.match(/(?<=`)[\w./@-]+(?=`)/g) ?? [];
-    const [, [file, ...names], , tests] = row.split("|").map(quotedIn);
+    const [[file, ...names], tests] = row.split(" | ").map((cell) => cell.split(" "));
     return { file, values: names.map((name) => threshold(file, name)), tests };
   });
 }

@@ -1,5 +1,5 @@
 // The sizes at which the program changes its way. They are read from the sources, so a test follows a constant that
-// changes, and fails if it is gone. docs/internals/testing.md lists them.
+// changes, and fails if it is gone. tests/data/thresholds.txt lists them.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
