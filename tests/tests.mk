@@ -65,7 +65,7 @@ $(BUILD)/unit/%.o: tests/unit/%.c $(BUILD)/toolchain
 	@echo "  CC    $<"
 	$(Q)$(CC) $(ALL_CFLAGS) -O0 -U_FORTIFY_SOURCE -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
-# A hundred programs are linked here, by LLVM's linker in a fifth of the time.
+# Each unit test is a program of its own, and LLVM's linker needs a fifth of the time for them.
 UNIT_LD := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld)
 
 $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a

@@ -75,7 +75,8 @@ static void drop_unlisted_names(struct acme_state *s, const struct acme_target *
     s->names_count = kept;
 }
 
-/* Release 0.8.0 counted only attempts, in each of which any name may have failed. Its fifth came after an hour. */
+/* A folder without the names' document has only a count of attempts, in each of which any name may have failed. The
+ * fifth of them came after an hour. */
 static void assume_failures(struct acme_name *name, const struct acme_attempts *attempts)
 {
     int64_t in_last_hour = attempts->count < ACME_HOURLY_FAILURES ? attempts->count : 1;
@@ -101,11 +102,11 @@ void acme_schedule_set_target(struct acme_state *s, const struct acme_target *t)
             restore_hourly_limit(name);
         name->is_certified =
             strcmp(s->certificate.target, s->target) == 0 || acme_chain_has_host(s->certificate.chain, name->host);
-        /* Release 0.8.0 may have got a certificate since, and leaves the records of names alone. */
+        /* The certificate is in the other file, and may be newer than the record of this name. */
         if (name->is_certified && s->certificate.ordered_at > name->failed_at[0])
             acme_name_reset(name);
     }
-    /* The two counts lie in two files, of which a crash or release 0.8.0 may have written only one. */
+    /* The two counts lie in two files, of which only one may have been written. */
     if (s->attempts.retries.count >= s->attempts.count)
         s->attempts.retries = (struct acme_retries){0};
     if (strcmp(s->attempts.target, s->target) != 0) {

@@ -73,7 +73,7 @@ static const struct field name_fields[] = {
     {"failed_at_5", NAME_NUMBER(failed_at[4])},
 };
 
-/* Release 0.9.0 ignores the following fields of the names' document, and drops them when it writes. */
+/* A stored names' document may lack the following fields. */
 static const struct field optional_name_fields[] = {
     {"retries", NAME_NUMBER(retries.count)},
     {"pause_began_at", NAME_NUMBER(retries.pause_began_at)},

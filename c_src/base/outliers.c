@@ -1,4 +1,14 @@
-/* outliers.c: suspects, avoids and probes the nodes that fail. It does no I/O and reads no clock. */
+/*
+ * outliers.c: suspects, avoids and probes the nodes that fail. It does no I/O and reads no clock.
+ *
+ * A node is avoided when a tenth of its attempts has failed, and its failures exceed FACTOR times those of a typical
+ * node by MARGIN. About half of the ready nodes have no more failures than that typical one. Only attempts that began
+ * after a node was suspected count.
+ *
+ * An avoided node gets one attempt in TRICKLE_ONE_IN, and the next one at once after a success. For timeouts, a node
+ * that has joined later is no measure during its first 16 s. All counts begin anew when a node that has failed often
+ * has RECOVERED_SUCCESSES in a row, and a timeout does not break that row.
+ */
 #include "base/outliers.h"
 
 enum {

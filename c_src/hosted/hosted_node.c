@@ -1,6 +1,6 @@
 /*
- * hosted_node.c: reads the state of an application's nodes, and sends to their processes. It calls no other file of
- * this folder. hosted_watch.c changes that state.
+ * hosted_node.c: reads the state of an application's nodes, and sends to their processes. hosted_watch.c changes that
+ * state.
  */
 #include "node.h"
 

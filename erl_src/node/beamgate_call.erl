@@ -1,4 +1,4 @@
-%% Says for remote_call.c what a SPAWN_REQUEST of erpc:execute_call/4 cannot say alone (08 §4.1 D). These expressions
+%% Says for remote_call.c what a SPAWN_REQUEST of erpc:execute_call/4 cannot say alone (D-1401 D). These expressions
 %% go with every such call, so they are short and call no local function, which would cost erl_eval a fun.
 -module(beamgate_call).
 

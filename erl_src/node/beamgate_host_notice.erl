@@ -2,6 +2,10 @@
 %%
 %% During the notice the endpoint goes on confirming writes, and the application's save has to wait. Both are safe only
 %% if the shutdown has done nothing yet. Any exemption from that rule loses confirmed writes in some application.
+%%
+%% A sentinel asks the gateways just before Phoenix's drainer runs, and again every 20 ms until none is busy. The oldest
+%% sentinel of an endpoint asks, so the pages of all gateways have ended by then. In an endpoint without a web server,
+%% each sentinel asks. A gateway without such clients answers at once.
 -module(beamgate_host_notice).
 
 -export([stop_endpoint/3, is_untouched/1, is_wanted/0, report_end/0, forecast/1]).

@@ -53,7 +53,7 @@ struct acme_attempts {
 struct acme_name {
     char host[ACME_HOST_SIZE];
     int64_t failures;                        /* the failed validations since its last certificate */
-    int64_t failed_at[ACME_HOURLY_FAILURES]; /* the times of the last ones, newest first; 0.9.0 needs all */
+    int64_t failed_at[ACME_HOURLY_FAILURES]; /* the times of the last ones, newest first; all are stored */
     struct acme_retries retries;             /* those among failures */
     int64_t forgiven_at;                     /* when the authority's hourly limit will have forgotten all failures */
     int64_t retry_after_s;                   /* the pause that the authority has asked for with the last one */
@@ -85,11 +85,11 @@ struct acme_state {
 
 /* Writes a text that identifies the authority and the hosts, in whatever order they are listed. */
 void acme_target_digest(const struct acme_target *t, char digest[ACME_DIGEST_SIZE]);
-/* Appends the state without its names and retries as JSON, in the form of release 0.8.0. Without memory, out fails. */
+/* Appends the state without its names and retries as JSON. Without memory, out fails. */
 void acme_state_encode(const struct acme_state *s, struct buf *out);
 /* Returns BG_OK, or BG_EINVAL with a reason if the text is damaged or of another version. *s is then all zero. */
 int acme_state_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
-/* Appends the names and retries as JSON, which release 0.9.0 reads too. Without memory, out fails. */
+/* Appends the names and retries as JSON: the names' document, a file of its own. Without memory, out fails. */
 void acme_names_encode(const struct acme_state *s, struct buf *out);
 /* Replaces the names and retries of s. A damaged text gives none, since it has only counters. Returns BG_OK, or
  * BG_EINVAL with a reason if the text is of a later version. */

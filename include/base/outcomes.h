@@ -4,6 +4,10 @@
  *
  * A row lasts only while it has attempts in the window, so the table is bounded. Its names must come from the
  * configuration or from nodes, never from a client.
+ *
+ * The window has ten steps, and a worker has 2,048 rows. The number of a row's clients is estimated from 256 bits, of
+ * which each client sets one. So 10 may read as 9, and more than 1,000 cannot be told apart. For tests, the variable
+ * BEAMGATE_TEST_HEALTH_STEP_MS shortens the step, and the checks' delays with it.
  */
 #ifndef BEAMGATE_OUTCOMES_H
 #define BEAMGATE_OUTCOMES_H

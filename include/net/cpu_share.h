@@ -7,6 +7,10 @@
  *
  * Nobody is refused, and the loop does not sleep while a connection waits. So an address that is alone, such as a
  * balancer's, still gets the whole core.
+ *
+ * Output to a WebSocket never waits, since it would pile up until the client is closed as too slow. Connections that
+ * have never been read join their address's queue 64 at a time, so that a storm does not hold up its open ones. The
+ * table has 128 sets of four addresses, so two addresses share a queue only if four others of their set have waiters.
  */
 #ifndef BEAMGATE_CPU_SHARE_H
 #define BEAMGATE_CPU_SHARE_H

@@ -1,4 +1,9 @@
-/* stop_work.h: what the connections of a stopping gateway still have to do (P-4240). Each adds its part. */
+/*
+ * stop_work.h: what the connections of a stopping gateway still have to do (P-4240). Each adds its part.
+ *
+ * Workers hear of a stop one after another. If one ends a session whose poll waits at another, Phoenix opens a new
+ * session. The poll gets that 410 while its worker still serves, and 500 afterwards.
+ */
 #ifndef BEAMGATE_STOP_WORK_H
 #define BEAMGATE_STOP_WORK_H
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
-# the number in bold, at the start of a table row, or inside a range such as C-42..C-44 that begins one.
+# the number in bold, in a heading, at the start of a table row, or inside a range such as C-42..C-44 there.
 # Every metric must have a row in docs/reference/counters.md, docs/metrics.md or docs/limits-reference.md.
 # Every promise of tests/data/promises.txt must name tests that exist.
 # pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
@@ -14,7 +14,7 @@ letter='(HC|[ABCDEFGHKLNOPRSTUVW])'
 curves='^P-(256|384|521)$' # of NIST, not of the contract
 cited=$(git grep -hoIE "\b$letter-[0-9]{2,4}\b" -- c_src include erl_src rel README.md CONTRIBUTING.md CHANGELOG.md docs tests \
     ':!docs/internals/spec' ':!tests/data/fuzz' | sort -u | grep -vE "$curves")
-entries=$(grep -hoE '(^\||\*\*)[^|]*' docs/internals/spec/*.md | grep -oE "\b$letter-[0-9]{2,4}(\.\.$letter?-?[0-9]{2,4})?" |
+entries=$(grep -hoE '(^\||^## |\*\*)[^|]*' docs/internals/spec/*.md | grep -oE "\b$letter-[0-9]{2,4}(\.\.$letter?-?[0-9]{2,4})?" |
     awk -F'\\.\\.' '{ split($1, a, "-"); print $1
         if (NF > 1) { last = $2; sub(/^[A-Z]+-/, "", last); w = length(a[2])
             for (i = a[2] + 1; i <= last + 0; i++) printf "%s-%0*d\n", a[1], w, i } }' | sort -u)

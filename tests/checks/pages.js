@@ -9,7 +9,7 @@ const path = require("node:path");
 
 const CONTENTS = "docs/README.md";
 const EXAMPLE = /^ *```[^]*?^ *```/gm;
-const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
+const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
 // Only this page and the contents link into docs/internals, for the methods behind the figures.
 const FIGURES = "docs/performance.md";

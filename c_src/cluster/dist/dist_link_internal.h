@@ -129,7 +129,7 @@ _Static_assert(sizeof(struct dist_link) <= 1536, "4,096 nodes at most take 6 MB,
 
 enum {
     PACKET_HEAD = 4,
-    PASS_THROUGH = 112,     /* 'p': the only first byte without DIST_HDR_ATOM_CACHE and FRAGMENTS (08 §2.1) */
+    PASS_THROUGH = 112,     /* 'p': the only first byte without DIST_HDR_ATOM_CACHE and FRAGMENTS (D-1201) */
     KEEP_BYTES = 256 * 1024 /* a buffer larger than this is given back when empty */
 };
 

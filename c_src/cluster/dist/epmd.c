@@ -3,7 +3,7 @@
  *
  * Registration goes through erl_interface's ei_publish, which blocks and therefore runs on libuv's thread pool. Its
  * descriptor is kept: the name stands as long as it is open. ei_publish reads 4 of the 6 bytes of ALIVE2_X_RESP, so
- * two bytes arrive later and are drained (08 §1.5). When epmd goes away the descriptor ends and the name is
+ * two bytes arrive later and are drained (D-1105). When epmd goes away the descriptor ends and the name is
  * registered anew, several times a second until it stands.
  *
  * ei_publish speaks only to 127.0.0.1. Where ERL_EPMD_ADDRESS names another address first, ALIVE2 is spoken here, over

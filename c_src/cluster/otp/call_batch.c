@@ -1,6 +1,6 @@
 /*
  * call_batch.c: sends many calls as one message, to a runner on the node. The calls of one turn go as a list to the
- * link's runner, beamgate_runner.erl, which has the protocol (08 §4.1 E).
+ * link's runner, beamgate_runner.erl, which has the protocol (D-1401 E).
  *
  * Every call is first written as for erpc, and is taken from there if it is small and the runner has room. So whatever
  * keeps a call from the runner leaves it a call by erpc. The runner itself is a call that lasts as long as its process.

@@ -24,7 +24,7 @@ enum { KEEP_BYTES = 64 * 1024 };
 
 /* ---- net_kernel ---- */
 
-/* A ping (net_adm:ping, Node.ping). Anything but yes makes the caller disconnect (08 §3.3). */
+/* A ping (net_adm:ping, Node.ping). Anything but yes makes the caller disconnect (D-1303). */
 static void net_kernel_call(void *owner, handle_t self, struct dist_link *from, const struct gen_call *call)
 {
     struct node_services *s = owner;

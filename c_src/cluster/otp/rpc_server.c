@@ -136,7 +136,7 @@ const struct rpc_entry *rpc_find(const struct rpc_table *t, struct slice module,
 
 /* ---- arguments ---- */
 
-/* A list of small integers comes as a string of bytes (08 §2.2). */
+/* A list of small integers comes as a string of bytes (D-1202). */
 static bool split_string(struct slice bytes, struct args *a)
 {
     if (bytes.len > RPC_ARITY_MAX)

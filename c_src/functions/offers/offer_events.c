@@ -298,8 +298,8 @@ bool offer_put_record(struct offer_service *s, struct offer_list *list, const st
     return true;
 }
 
-/* beamgate 0.6.0 also saved each loan as its node's own offer. Such a copy has the same timestamp as the loan, and is
- * ignored. */
+/* A snapshot may have each loan a second time, as its node's own offer. Such a copy has the same timestamp as the loan,
+ * and is ignored. */
 bool offer_restored(struct offer_service *s, struct offer_list *list, const struct offer_record *record)
 {
     const struct offer_node *n = offer_node_find(s, record->node);

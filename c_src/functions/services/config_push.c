@@ -524,7 +524,7 @@ void config_receiver_push(struct config_receiver *r, struct slice config, struct
     push_free(p);
 }
 
-/* In a record of a release before 0.6.0, the nodes behind the first serve the service too. */
+/* In a record without holders, the nodes behind the first serve the service too. */
 bool config_receiver_restore(struct config_receiver *r, struct slice config, struct slice nodes, bool force)
 {
     const struct push_copy copy = {config, slice_split(&nodes, ' '), r->replay_clock + 1, .may_downgrade = true,

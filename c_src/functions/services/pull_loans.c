@@ -1,6 +1,8 @@
 /*
  * pull_loans.c: with requests.borrow_configs, if a node's pulls fail while another node of its release changes its
  * FunConfigs, the failing node borrows the new ones (S-202).
+ *
+ * Each gateway pulls in its own order, so one may make that loan and another not, until the node answers again.
  */
 #include "config_pull.h"
 

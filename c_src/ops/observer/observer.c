@@ -1,5 +1,5 @@
 /*
- * observer.c: the table of what Observer and etop ask by rpc (08 §5), and the answers that are facts of the whole
+ * observer.c: the table of what Observer and etop ask by rpc (D-1500), and the answers that are facts of the whole
  * node: the System tab and Memory Allocators. Everything is measured when it is asked for.
  *
  * Rule: what has no honest answer here is not in the table, so that the caller gets undef, as from a BEAM that lacks

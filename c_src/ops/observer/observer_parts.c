@@ -1,6 +1,6 @@
 /*
  * observer_parts.c: the gateway's parts and its links to other nodes as processes, so that they stand in Observer's
- * tree and list with what they do, and can be asked for their state (08 §5, D-21).
+ * tree and list with what they do, and can be asked for their state (D-1500, D-21).
  *
  * Invariant: a link's process lives from link_up to link_down, and ends before the dispatcher tells of the loss.
  * Whoever ends it closes the link; the parts cannot be ended.

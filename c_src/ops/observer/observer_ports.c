@@ -1,5 +1,5 @@
 /*
- * observer_ports.c: sockets as Erlang ports and as sockets, for those two tabs (08 §5, D-21): the listeners, the
+ * observer_ports.c: sockets as Erlang ports and as sockets, for those two tabs (D-1500, D-21): the listeners, the
  * links to other nodes, the clients' WebSockets. Addresses and byte counters of clients come from the kernel
  * (TCP_INFO) when they are asked for, so a connection pays nothing for being visible.
  */

@@ -1,6 +1,6 @@
 /*
  * observer_processes.c: the node's processes as Observer shows them: the Processes tab, a process's own window, etop.
- * A process here is an actor of the process table (08 §5, D-21): clients' sockets and channels, streams, links, the
+ * A process here is an actor of the process table (D-1500, D-21): clients' sockets and channels, streams, links, the
  * services every node has. It has no heap or stack: a message is worked on while its packet is read.
  *
  * What is real: pid, name, kind (as initial call), messages worked on (as reductions), what waits (as message queue),

@@ -1,5 +1,5 @@
 /*
- * observer_tables.c: what the gateway keeps, as ets tables: the Table Viewer (08 §5). What the tables hold is in
+ * observer_tables.c: what the gateway keeps, as ets tables: the Table Viewer (D-1500). What the tables hold is in
  * fact_tables.c; here their rows are objects, {Key, ...}. They can be read, not changed: whoever tries gets undef.
  */
 #include "observer_internal.h"

@@ -1,6 +1,6 @@
 /*
  * observer_tree.c: the processes as the tree of one application: the parts under the first, links under the cluster,
- * clients' sockets with their channels and streams (08 §5, D-21).
+ * clients' sockets with their channels and streams (D-1500, D-21).
  *
  * Invariant: every box but the root hangs on one that is there; Observer dies of one that does not.
  */

@@ -1,6 +1,6 @@
 /*
  * observer_workers.c: answers that are no single term: fetch_stats (a message every period until told to stop),
- * procs_info, etop_collect and get_table (gathered or sent in chunks), the server of the application view (08 §5,
+ * procs_info, etop_collect and get_table (gathered or sent in chunks), the server of the application view (D-1500,
  * D-22). Each is a process of this node with a timer; between two steps the loop is everybody's.
  *
  * Invariant: a worker lives exactly as long as its process, and never longer than the one it works for: it monitors

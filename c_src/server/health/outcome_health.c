@@ -1,4 +1,9 @@
-/* outcome_health.c: puts the verdicts on clients' attempts into words (O-162). */
+/*
+ * outcome_health.c: puts the verdicts on clients' attempts into words (O-162).
+ *
+ * A node is named only if most of its attempts fail, and if no function, route or application fails about as often for
+ * the same reason: within 20 points, or three standard deviations.
+ */
 #include "outcome_health.h"
 
 #include <inttypes.h>

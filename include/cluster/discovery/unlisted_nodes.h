@@ -3,6 +3,10 @@
  * A platform keeps a node out of DNS until it is ready, although the node joins its cluster much earlier.
  *
  * The module does no I/O. It keeps its results in the registry and in the sets.
+ *
+ * Calls with a key and the choice of `[node()]` ignore the result, because DNS tells each gateway and worker of a
+ * change at another time. The search for assets ignores it too, because a new release's assets may be only on unlisted
+ * nodes.
  */
 #ifndef BEAMGATE_UNLISTED_NODES_H
 #define BEAMGATE_UNLISTED_NODES_H

@@ -1,6 +1,6 @@
 /*
  * dist_dispatch.h: the meaning of distribution packets: control messages to the process table, the
- * rpc server, and answers owed by the protocol (08 §2.2). A packet that cannot be read closes the
+ * rpc server, and answers owed by the protocol (D-1202). A packet that cannot be read closes the
  * link; a control message that is not understood is counted, logged and skipped (D-10).
  */
 #ifndef BEAMGATE_DIST_DISPATCH_H

@@ -1,7 +1,7 @@
 /*
  * gen_call.h: OTP's call protocol as the called one sees it: {'$gen_call', {Pid, Tag}, Request} and the reply to it.
  * The tag is opaque and copied byte for byte; when it carries an alias the reply goes to that, so that nothing arrives
- * after the caller gave up (08 §3.3, D-14).
+ * after the caller gave up (D-1303, D-14).
  */
 #ifndef BEAMGATE_GEN_CALL_H
 #define BEAMGATE_GEN_CALL_H

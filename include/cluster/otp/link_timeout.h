@@ -7,6 +7,10 @@
  * Each link gets a guard: a process on the node that tells a full link from one that merely loses packets. A process
  * that goes on sending after the drop makes the node dial again, and is suspended by that attempt too. The guard ends
  * such attempts.
+ *
+ * Without that, a sender that fills the node's distribution buffer (1 MB) would wait for `net_setuptime`, 7 s, and
+ * again for each further buffer. The guard looks for such attempts every 10 ms, until the link is back or it has found
+ * none for about 10 s. It leaves alone incoming handshakes, and attempts that suspend nobody.
  */
 #ifndef BEAMGATE_LINK_TIMEOUT_H
 #define BEAMGATE_LINK_TIMEOUT_H

@@ -23,7 +23,7 @@ int node_services_init(struct node_services *s, const struct node_identity *self
 /* The processes stay: they belong to the table, which must not deliver to them any more. */
 void node_services_fini(struct node_services *s);
 
-/* Answers {io_request, From, ReplyAs, Request} (08 §4.3): output is taken and logged, input is at its end. False when
+/* Answers {io_request, From, ReplyAs, Request} (D-1403): output is taken and logged, input is at its end. False when
  * msg is no such request. */
 bool node_services_io(struct dist_link *l, struct slice msg);
 

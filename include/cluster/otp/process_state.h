@@ -1,6 +1,6 @@
 /*
  * process_state.h: what an actor says of itself to people: a row in a list, its state, and with that the answers to
- * sys:get_state/1 and sys:get_status/1 (08 §5, D-21). Actors fill in what they know; how it looks on the wire is here.
+ * sys:get_state/1 and sys:get_status/1 (D-1500, D-21). Actors fill in what they know; how it looks on the wire is here.
  */
 #ifndef BEAMGATE_PROCESS_STATE_H
 #define BEAMGATE_PROCESS_STATE_H

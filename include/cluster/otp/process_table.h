@@ -23,7 +23,7 @@ struct process_state;
 struct process_ops {
     const char *kind; /* "channel", "stream", "service"...: for logs and Observer */
     /* An ordinary message (SEND, REG_SEND). The term is valid during the call. gen_server calls do not come
-     * here but to call; I/O requests are answered before (08 §4.3). */
+     * here but to call; I/O requests are answered before (D-1403). */
     void (*message)(void *owner, handle_t self, struct dist_link *from, struct slice msg);
     /* exit/2 or a broken link. kill: the reason was the atom kill sent by exit/2. The owner is expected to call
      * process_end() when it obeys; reason normal comes here too, and mostly means nothing. */

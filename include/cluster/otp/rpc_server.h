@@ -1,6 +1,6 @@
 /*
  * rpc_server.h: calls that other nodes make into this one, by one const table of {module, function,
- * arity}: erpc over SPAWN_REQUEST (S-001..S-005, 08 §3.2), rex gen_calls, spawn, and the library's
+ * arity}: erpc over SPAWN_REQUEST (S-001..S-005, D-1302), rex gen_calls, spawn, and the library's
  * own names. The table is the server's; this module only finds the entry and shapes the answer.
  */
 #ifndef BEAMGATE_RPC_SERVER_H
@@ -105,10 +105,10 @@ enum rpc_outcome rpc_run(const struct rpc_table *t, struct rpc_call *call, struc
 
 /* Shapes of an outcome, which is not RPC_LATER; call as rpc_run left it, value what it left in out. Where args is empty
  * a stack shows the arity only. */
-/* {Ref, return, V} | {Ref, throw, T} | {Ref, exit, R} | {Ref, error, R, Stack}: erpc:execute_call/4 (08 §3.2). */
+/* {Ref, return, V} | {Ref, throw, T} | {Ref, exit, R} | {Ref, error, R, Stack}: erpc:execute_call/4 (D-1302). */
 void rpc_put_erpc(struct buf *b, struct slice ref, const struct rpc_call *call, enum rpc_outcome outcome,
                   struct slice value);
-/* V | {badrpc, {'EXIT', R}} | {badrpc, {'EXIT', {R, Stack}}}: rex (08 §4.1). */
+/* V | {badrpc, {'EXIT', R}} | {badrpc, {'EXIT', {R, Stack}}}: rex (D-1401). */
 void rpc_put_rex(struct buf *b, const struct rpc_call *call, enum rpc_outcome outcome, struct slice value);
 /* V | {error, R}: of a GenServer. */
 void rpc_put_reply(struct buf *b, enum rpc_outcome outcome, struct slice value);

@@ -1,6 +1,6 @@
 /*
  * spawn_server.h: SPAWN_REQUEST from other nodes: what rpc:call, erpc:call, spawn/4 and their kin have sent since OTP
- * 23 (S-001..S-005, 08 §3.2, D-15).
+ * 23 (S-001..S-005, D-1302, D-15).
  */
 #ifndef BEAMGATE_SPAWN_SERVER_H
 #define BEAMGATE_SPAWN_SERVER_H

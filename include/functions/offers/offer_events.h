@@ -12,7 +12,7 @@
 struct push_event {
     struct slice node;
     uint32_t creation; /* Erlang's number for this start of the node; 0: not known */
-    uint64_t stamp;    /* wall-clock time of the push; a small counter if a beamgate before 0.6.0 has stored it */
+    uint64_t stamp;    /* wall-clock time of the push; a small counter if its stored record has no holders */
     uint64_t grace_us; /* how long the push counts while its nodes are not connected yet */
     bool is_accepted;
     bool is_late;

@@ -1,4 +1,4 @@
-// The library's API by its own names, called by rpc from an Elixir node as on an Elixir gateway (03 §6, 04, 06): return
+// The library's API by its own names, called by rpc from an Elixir node as on an Elixir gateway: return
 // terms, shapes of errors, and who gets the later answers of a request that a node hands over.
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,4 +1,4 @@
-// The gateway as Observer and etop see it (08 §5, D-20..D-23), without the GUI: every tab's calls made from a real BEAM
+// The gateway as Observer and etop see it (D-1500, D-20..D-23), without the GUI: every tab's calls made from a real BEAM
 // node, by rpc or spawn_link exactly as observer_wx makes them, and what Observer does with the answers. The GUI itself
 // is `make observer`.
 "use strict";

@@ -221,7 +221,7 @@ static void simultaneous_connects_with_erlang_give_one_link(void **state) /* D-0
 }
 
 /* Erlang still believes a predecessor's link up: it says alive, the successor insists, and it drops the old link. */
-static void we_get_in_although_erlang_thinks_we_are_there(void **state) /* D-03, 08 §1.10 */
+static void we_get_in_although_erlang_thinks_we_are_there(void **state) /* D-03, D-1110 */
 {
     (void)state;
     struct rig r, r2;

@@ -327,7 +327,7 @@ static void calls_to_nobody_fail_at_once_and_odd_calls_get_an_error(void **state
            "[]");
 }
 
-/* 08 §4.3: a process of ours as somebody's output device. */
+/* D-1403: a process of ours as somebody's output device. */
 static void printing_through_a_process_of_ours_does_not_hang(void **state)
 {
     (void)state;

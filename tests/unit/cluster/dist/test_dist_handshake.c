@@ -319,7 +319,7 @@ static void illegal_names_are_refused(void **state)
     }
 }
 
-static void missing_mandatory_flags_are_refused_by_name(void **state) /* 08 §1.2 */
+static void missing_mandatory_flags_are_refused_by_name(void **state) /* D-1102 */
 {
     (void)state;
     for (unsigned bit = 0; bit < 64; bit++) {
@@ -346,7 +346,7 @@ static void missing_mandatory_flags_are_refused_by_name(void **state) /* 08 §1.
     buf_fini(&b.out);
 }
 
-/* OTP 23 and 24 send the old form when they found us without epmd (08 §1.1). */
+/* OTP 23 and 24 send the old form when they found us without epmd (D-1101). */
 static void old_name_with_complement_is_understood(void **state)
 {
     (void)state;

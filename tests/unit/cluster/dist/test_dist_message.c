@@ -1,4 +1,4 @@
-/* test_dist_message.c: every control message of 08 §2.2 as a value, and writing the ones that we send. */
+/* test_dist_message.c: every control message of D-1202 as a value, and writing the ones that we send. */
 #include "cluster/dist/dist_message.h"
 #include "erlang_text.h"
 

@@ -46,7 +46,7 @@ static void a_port_is_read_when_it_is_whole_and_means_what_we_can_use(void **sta
     assert_int_equal(a.lowest, 5);
 }
 
-static void both_answers_to_a_registration_are_understood(void **state) /* 08 §1.5 */
+static void both_answers_to_a_registration_are_understood(void **state) /* D-1105 */
 {
     (void)state;
     static const struct {

@@ -1,4 +1,4 @@
-/* test_call_batch.c: calls in batches, where the link or the runner fails between two turns (08 §4.1 E, E-188). */
+/* test_call_batch.c: calls in batches, where the link or the runner fails between two turns (D-1401 E, E-188). */
 #include "dist_world.h"
 
 enum { CALLS = 3, NOT_ENDED = -1 };

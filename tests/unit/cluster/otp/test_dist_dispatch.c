@@ -1,4 +1,4 @@
-/* test_dist_dispatch.c: what our node answers to the control messages of others (08 §2.2, §3; D-10..D-16). */
+/* test_dist_dispatch.c: what our node answers to the control messages of others (D-1202, D-1300; D-10..D-16). */
 #include "dist_world.h"
 
 #include "cluster/dist/dist_message.h"
@@ -56,7 +56,7 @@ static void call_to_a_process_of_ours_gets_an_error_unless_it_takes_calls(void *
     expect_sent(world.l, textf("{33,%s," REF "} | {[alias|" REF "],{error,notsup}}", pid_text(p)));
 }
 
-/* D-13: block_call and gen_server:call({rex, Node}, ...) reach rex; failures look as from a BEAM (08 §4.1 A). */
+/* D-13: block_call and gen_server:call({rex, Node}, ...) reach rex; failures look as from a BEAM (D-1401 A). */
 static void rex_runs_calls_of_both_kinds(void **state)
 {
     (void)state;
@@ -72,7 +72,7 @@ static void rex_runs_calls_of_both_kinds(void **state)
     assert_int_equal(world.metrics.value[METRIC_RPC_IN_UNDEF], 1);
 }
 
-/* 08 §4.1 B, S-007, D-13. */
+/* D-1401 B, S-007, D-13. */
 static void rex_answers_the_old_form_casts_and_features(void **state)
 {
     (void)state;
@@ -105,7 +105,7 @@ static void message_for_nobody_is_counted_and_dropped(void **state)
     assert_int_equal(world.metrics.value[METRIC_LINK_UNKNOWN_NAME], 4);
 }
 
-/* 08 §4.3: nobody who prints through us hangs. */
+/* D-1403: nobody who prints through us hangs. */
 static void io_requests_are_answered(void **state)
 {
     (void)state;
@@ -143,7 +143,7 @@ static const char *next_pid(void)
     return pid_text(handle_make(handle_index(p), handle_generation(p) + 1));
 }
 
-/* S-001..S-003, S-122, 08 §3.2. */
+/* S-001..S-003, S-122, D-1302. */
 static void erpc_call_is_replied_at_once_and_reported_as_the_reason(void **state)
 {
     (void)state;

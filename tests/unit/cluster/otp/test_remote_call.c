@@ -1,4 +1,4 @@
-/* test_remote_call.c: calls on other nodes over both ways (08 §4, E-181..E-183, D-18, D-19). */
+/* test_remote_call.c: calls on other nodes over both ways (D-1400, E-181..E-183, D-18, D-19). */
 #include "dist_world.h"
 
 struct result {
@@ -71,7 +71,7 @@ static void expect_done(enum call_outcome outcome, const char *value)
 
 /* ---- over rex ---- */
 
-/* 08 §4.1 A, byte for byte. */
+/* D-1401 A, byte for byte. */
 static void rex_call_is_a_gen_call_to_rex(void **state)
 {
     (void)state;
@@ -424,7 +424,7 @@ static void ended(handle_t h, const char *reason)
     feed(textf("{28," WORKER ",%s,%s}", me, ref_of(h)), reason);
 }
 
-/* 08 §4.1 C, D-18: throw, exit and error are kept apart, a crash is seen. */
+/* D-1401 C, D-18: throw, exit and error are kept apart, a crash is seen. */
 static void spawn_results_are_told_apart(void **state)
 {
     (void)state;

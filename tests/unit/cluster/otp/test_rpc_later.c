@@ -1,5 +1,5 @@
 /* test_rpc_later.c: calls of other nodes that are answered later, in each of the shapes that callers know (S-002,
- * S-003, S-005; 08 §3.2, §4.1). */
+ * S-003, S-005; D-1302, D-1401). */
 #include "dist_world.h"
 #include "ops/rpc/rpc_api.h"
 

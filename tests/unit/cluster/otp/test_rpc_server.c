@@ -153,7 +153,7 @@ static void each_call_is_told_with_the_process_that_makes_it(void **state)
     assert_in_range(seats, 50, 60); /* 30 processes of each node, but for those that share a seat */
 }
 
-/* 08 §2.2: [1,2] arrives as a STRING_EXT. */
+/* D-1202: [1,2] arrives as a STRING_EXT. */
 static void arguments_come_as_list_string_or_nil(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-/* test_observer.c: what the node says of itself to Observer and etop (08 §5, D-20..D-23): shapes, bounds, and the
+/* test_observer.c: what the node says of itself to Observer and etop (D-1500, D-20..D-23): shapes, bounds, and the
  * answers that would crash Observer. Terms are compared as Elixir prints them. */
 #include "unit.h"
 
@@ -152,7 +152,7 @@ static void no_limit_is_ever_zero(void **state)
     assert_null(strstr(got, "atom_limit: "));
 }
 
-/* 08 §5: "carriers 0" divides by zero in Observer. */
+/* D-1500: "carriers 0" divides by zero in Observer. */
 static void the_allocators_tab_is_never_given_a_zero(void **state)
 {
     (void)state;
@@ -215,7 +215,7 @@ static void a_process_that_has_ended_is_undefined(void **state)
     expect_badarg("erlang", "garbage_collect", "[1]");
 }
 
-/* 08 §5: a tree whose root is not among its processes is a function_clause in Observer. */
+/* D-1500: a tree whose root is not among its processes is a function_clause in Observer. */
 static void the_tree_holds_its_root_however_many_channels_there_are(void **state)
 {
     (void)state;
