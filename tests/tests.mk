@@ -310,7 +310,7 @@ format: ## format the files that lint-new checks
 
 # ---- Benchmarks
 
-.PHONY: bench-codec bench-build bench bench-scale observer-soak observer-load
+.PHONY: bench-build bench bench-scale observer-soak
 
 BENCH_OBJ := $(patsubst tests/bench/%.c,$(BUILD)/bench/%.o,$(wildcard tests/bench/lg_*.c) tests/bench/loadgen.c)
 
@@ -328,27 +328,22 @@ $(BUILD)/bench/lws_echo: $(BUILD)/bench/lws_echo.o
 $(BUILD)/bench/rex_call: $(BUILD)/bench/rex_call.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
-$(BUILD)/bench/micro: $(addprefix $(BUILD)/bench/,micro.o micro_jansson.o micro_rate.o micro_limit.o micro_token.o micro_pipeline.o micro_rpc.o) $(BUILD)/libbeamgate.a
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
-
 # The edge with the fakes of its unit tests.
 $(BUILD)/bench/fan_out: tests/bench/fan_out.c $(BUILD)/libbeamgate.a
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) -Wno-missing-prototypes $(TEST_CFLAGS) $(LDFLAGS_ALL) -o $@ $^ $(LIBS) -lcmocka
 
-bench-codec: $(BUILD)/bench/micro ## time the codec steps of a request, beside jansson
-	$(Q)$<
+bench-build: $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out)
 
-bench-build: $(addprefix $(BUILD)/bench/,loadgen lws_echo rex_call fan_out micro)
-# SECONDS=3, REPEAT=1 and ROUNDS=5 set how long it measures.
+# SECONDS=3 and ROUNDS=5 set how long it measures.
 # The cases with Phoenix use the application that `make phoenix T=app` has compiled.
 bench: export PHOENIX := $(PHOENIX)
 bench: export MIX_ENV := prod
 bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
-bench: erl_src $(BUILD)/beamgate bench-build ## measure the gateway (QUICK=1: two minutes; ONLY="echo idle")
+bench: erl_src $(BUILD)/beamgate bench-build ## measure the gateway (QUICK=1: short windows; ONLY="idle tls")
 	$(Q)sh rel/setup.sh test
-	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
+	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
 		sh tests/bench/run.sh $(BUILD)
 
 bench-scale: all erl_src $(BUILD)/bench/loadgen ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
@@ -356,9 +351,6 @@ bench-scale: all erl_src $(BUILD)/bench/loadgen ## hold CLIENTS=200000 idle clie
 
 observer-soak: all erl_src ## WATCHERS=20 Observers for MINUTES=60 must leave nothing behind
 	$(Q)BEAMGATE=$(BUILD)/beamgate MINUTES=$(MINUTES) WATCHERS=$(WATCHERS) node tests/bench/observer_soak.js
-
-observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer costs a gateway with CLIENTS=10000
-	$(Q)BEAMGATE=$(BUILD)/beamgate CLIENTS=$(CLIENTS) node tests/bench/observer_load.js
 
 # ---- The demo
 
