@@ -30,13 +30,13 @@ if [ "$what" = run ] && ! command -v npm >/dev/null 2>&1 && [ ! -d node_modules/
 fi
 if [ "$what" = check ] || [ "$what" = more ]; then
     commands="$commands clang-tidy:clang-tidy clang-format:clang-format shellcheck:shellcheck"
-    commands="$commands dialyzer:erlang-dialyzer"
+    commands="$commands dialyzer:erlang-dialyzer jq:jq"
     [ -n "${CHROMIUM:-}" ] || commands="$commands chromium:chromium"
     packages="$packages libclang-rt-dev" # The sanitizers' headers, for clang-tidy.
     erlang="$erlang erlang-observer"
 fi
 if [ "$what" = more ]; then
-    commands="$commands cppcheck:cppcheck clang:clang valgrind:valgrind gcovr:gcovr jq:jq certbot:certbot buildah:buildah debootstrap:debootstrap"
+    commands="$commands cppcheck:cppcheck clang:clang valgrind:valgrind gcovr:gcovr certbot:certbot buildah:buildah debootstrap:debootstrap"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
     commands="$commands aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu qemu-aarch64:qemu-user javac:default-jdk-headless"
     packages="$packages libc6-dev-arm64-cross musl-dev"

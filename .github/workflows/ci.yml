@@ -21,9 +21,28 @@ env:
   LANG: C.UTF-8
 
 jobs:
+  parts:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v6
+        with: {persist-credentials: false}
+      - id: list
+        run: echo "names=$(node -p 'JSON.stringify(["rest", ...require("./tests/e2e/run").subjects()])')" >> "$GITHUB_OUTPUT"
+
+  # Each folder of tests/e2e has a machine, and so has the rest of the gate.
   gate:
+    needs: parts
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    env:
+      PART: ${{ matrix.part }}
     container:
       image: debian:12
       # Tests wait until orphaned processes are gone, which needs an init. Chromium needs the shared memory.
@@ -33,7 +52,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
-      - run: .ci/run
+      - run: .ci/run "$PART"
 
   # The gate has Debian's Elixir, which is older than Phoenix 1.8 allows.
   package:

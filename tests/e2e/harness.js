@@ -33,6 +33,9 @@ const SANITIZED = path.dirname(BINARY).endsWith("-san");
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
+// For what must happen within ms, if the test has the machine to itself, and otherwise sooner or later.
+const soon = (ms) => (TIMED ? patience(ms) : atLast(ms));
+
 // Tests compile much Elixir and run it briefly, and the optimiser takes two fifths of that time. Whatever measures,
 // such as a benchmark, keeps the VM's defaults.
 const IS_UNTIMED_TEST = !TIMED && require.main?.filename.endsWith(".test.js");
@@ -385,7 +388,12 @@ class Run {
     run.env.XDG_CACHE_HOME = path.join(run.dir, "cache"); // for the programs that Mix builds
     delete run.env.ERL_EPMD_ADDRESS;
     for (const name of Object.keys(run.env)) if (/^(ERL_|ELIXIR_ERL_)(?!EPMD)/.test(name)) delete run.env[name];
-    if (!optimises) Object.assign(run.env, THRIFTY_VM);
+    // A compiler that a test starts without the run's variables gets these too.
+    for (const env of [run.env, process.env])
+      for (const [name, value] of Object.entries(THRIFTY_VM)) {
+        if (optimises) delete env[name];
+        else env[name] = value;
+      }
     run.cookieFile = path.join(run.dir, ".erlang.cookie");
     fs.writeFileSync(run.cookieFile, run.cookie, { mode: 0o400 });
     await run.startEpmd();
@@ -500,4 +508,4 @@ const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 const asLibrary = (text) =>
   withRequests(untypedErrors(text), "spec_arguments: false, borrow_configs: true, sort_nodes: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, patience, promptly, sleep, soon, untypedErrors, versionOf, withRequests, within };

@@ -1,6 +1,7 @@
-// Runs end-to-end test files, each in a process of its own: `node run.js [NAME...]`. NAME is a file (calls), a folder
-// (functions, or cluster/ where a file has the same name), a path or a tag (@slow). Without a name, all files run.
-// A file declares its tags in lines such as "// @slow needs nginx"; docs/internals/testing.md explains them.
+// Runs end-to-end test files, each in a process of its own: `node run.js [NAME...]`. NAME is a file (calls), a path, a
+// tag (@timed), or a folder (functions, or cluster/ where a file has the same name), which means its files of the gate.
+// Without a name, all files run.
+// A file declares its tags in lines such as "// @needs nginx"; docs/internals/testing.md explains them.
 //   E2E_JOBS     how many files run at a time (1); with more than one, only files are listed, not their cases
 //   E2E_TIMEOUT  the seconds that a file may take to give its next result, or a line "progress: ..." (300)
 //   E2E_RESULT   a file of JSON to which the result is added, in place of the summary
@@ -24,8 +25,10 @@ const END_AFTER_FAILURE_MS = 5000;
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
   "TIMED", "E2E_WATCHERS"];
 // These take minutes, although they are small.
-const LONG_FILES = ["compat", "compat_project", "exposed_project", "soak"];
-const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
+const LONG_FILES = ["compat", "compat_project", "exposed_project", "soak", "mix_dependency", "generated_app", "manual",
+  "mix_test", "self_test", "usual_commands", "client_crowd", "scope_checks_load", "otp_app", "upgrade_under_load"];
+// A file has at most one of these. With none, it has the tag @check.
+const PLACES = ["@quick", "@needs", "@timed", "@containers", "@clients"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@unsanitized", "@all-watchers", "@portable", "@posix",
   "@unwatched"];
 const SANITIZED = /-san\//.test(process.env.BEAMGATE ?? "");
@@ -39,40 +42,37 @@ function allFiles() {
   return folders.flatMap(filesIn).filter((file) => file.endsWith(".test.js"));
 }
 
-// Throws if the list names a file that has gone.
-function quickFiles() {
-  const names = fs.readFileSync(path.join(__dirname, "quick.txt"), "utf8").match(/^[^#\s]\S*/gm);
-  return names.map((name) => fs.realpathSync(path.join(__dirname, `${name}.test.js`)));
-}
-
-const QUICK_FILES = quickFiles();
-
-// A file that names no place has the tag @test if quick.txt lists it, and else @check.
 function tagsOf(file) {
   const text = fs.readFileSync(file, "utf8");
-  if (/^\/\/ @unsanitized *$/m.test(text)) throw new Error(`${file}: write the reason after @unsanitized`);
+  const bare = /^\/\/ (@unsanitized|@needs) *$/m.exec(text);
+  if (bare) throw new Error(`${file}: write the reason after ${bare[1]}`);
   const tags = text.match(/(?<=^\/\/ )@\S+(?=[^]*^"use strict")/gm) ?? [];
   const unknown = tags.find((tag) => !TAGS.includes(tag));
   if (unknown) throw new Error(`${file}: ${unknown} is none of ${TAGS.join(" ")}`);
-  return tags.some((tag) => PLACES.includes(tag)) ? tags : [...tags, QUICK_FILES.includes(file) ? "@test" : "@check"];
+  const places = tags.filter((tag) => PLACES.includes(tag));
+  if (places.length > 1) throw new Error(`${file}: choose one of ${places.join(" ")}`);
+  return places.length ? tags : [...tags, "@check"];
 }
 
+const isOfGate = (file) => tagsOf(file).some((tag) => tag === "@quick" || tag === "@check");
+const subjectOf = (file) => path.basename(path.dirname(file));
+
+// Returns the names of the folders that have files of the gate.
+const subjects = () => [...new Set(allFiles().filter(isOfGate).map(subjectOf))];
+
 // The portable forms have no workers. A file that speaks of them needs the tag, and skips those cases itself.
-function runsOnPosix(file) {
-  const tags = tagsOf(file);
-  const isOfGate = tags.includes("@test") || tags.includes("@check");
-  return tags.includes("@posix") || (isOfGate && !/workers|Workers/.test(fs.readFileSync(file, "utf8")));
-}
+const runsOnPosix = (file) =>
+  tagsOf(file).includes("@posix") || (isOfGate(file) && !/workers|Workers/.test(fs.readFileSync(file, "utf8")));
 
 function filesNamed(name) {
   if (name === "@posix") return allFiles().filter(runsOnPosix);
   if (name === "@sanitized") return allFiles().filter((file) => !tagsOf(file).includes("@unsanitized"));
-  if (["@test", ...TAGS].includes(name)) return allFiles().filter((file) => tagsOf(file).includes(name));
+  if (["@check", ...TAGS].includes(name)) return allFiles().filter((file) => tagsOf(file).includes(name));
   if (name.endsWith(".test.js")) return [path.resolve(name)];
   const named = allFiles().filter((file) => nameOf(file) === name);
-  const inFolder = allFiles().filter((file) => path.basename(path.dirname(file)) === name.replace(/\/$/, ""));
+  const inFolder = allFiles().filter((file) => subjectOf(file) === name.replace(/\/$/, ""));
   if (!named.length && !inFolder.length) throw new Error(`tests/e2e has no file ${name}.test.js and no such folder`);
-  return named.length ? named : inFolder;
+  return named.length ? named : inFolder.filter(isOfGate);
 }
 
 function repeatCommand(file, testCase) {
@@ -246,4 +246,4 @@ if (require.main === module) {
   });
 }
 
-module.exports = { tagsOf };
+module.exports = { subjects, tagsOf };

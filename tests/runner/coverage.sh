@@ -23,7 +23,7 @@ mkdir $report
 export GCOV_ERROR_FILE=/dev/null
 status=0
 if [ -n "$units" ] || [ -z "$files" ]; then make_counted unit T="$units" || status=1; fi
-if [ -n "$files" ] || [ -z "$units" ]; then make_counted e2e T="${files:-@test @check}" || status=1; fi
+if [ -n "$files" ] || [ -z "$units" ]; then make_counted e2e T="${files:-@quick @check}" || status=1; fi
 
 gcovr --root . --filter c_src/ --filter include/ --print-summary \
     --txt $report/unrun.txt --html-details $report/index.html $build

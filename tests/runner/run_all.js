@@ -1,12 +1,13 @@
 // Runs the steps of `make test`, or with the argument "check" or "more" those of `make check` or `make test-more`.
 // Each step has its log in build/test-logs. The last line adds up the tests of all steps. The exit code is 1 if
-// anything has failed. ONLY="unit e2e" chooses steps of any target; FUZZ_SECONDS is the time of each fuzzer.
-// make names the program's folder in GCC_BUILD.
+// anything has failed. ONLY="unit e2e" chooses steps of any target, or folders of tests/e2e, and SKIP leaves steps out.
+// FUZZ_SECONDS is the time of each fuzzer. make names the program's folder in GCC_BUILD.
 "use strict";
 const { spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
+const { subjects } = require("../e2e/run");
 const { demoEnv } = require("../e2e/support/demo");
 const { realPeers } = require("../hosted/real_peers");
 const { cpuSinceLastCall, killTree } = require("./process_tree");
@@ -43,6 +44,9 @@ const phoenix = (part, what) => ({
   name: `phoenix-${part}`, what, run: `make phoenix T=${part}`, needs: realPeers, minutes: 60,
 });
 
+// The tests of upgrades run the last release, which is built from the clone's history.
+const ofGate = (names) => ({ prepare: "make released", ...e2e(names, E2E_JOBS, { E2E_TIMEOUT: "600" }) });
+
 const BUILD = build("build-gcc", "build with gcc -Werror", "make CC=gcc WERROR=1 test-build");
 const BUILD_TESTS = build("build-tests", "build the unit tests", "make unit-build");
 const BUILD_SAN = build("build-san", "build with ASan and UBSan",
@@ -55,7 +59,7 @@ const TEST = [
   BUILD,
   BUILD_TESTS,
   [
-    { name: "e2e", what: "the quick end-to-end tests", ...e2e("@test", E2E_JOBS) },
+    { name: "e2e", what: "the quick end-to-end tests", ...e2e("@quick", E2E_JOBS) },
     { name: "unit", what: "unit tests", ...unit("make unit") },
     { name: "cli", what: "command line, exit codes, start and stop", run: "make cli", read: checks },
     { name: "demo", what: "the demo, once", run: "make demo ONCE=1", isDemo: true },
@@ -67,7 +71,7 @@ const CHECK = [
   BUILD_SAN,
   { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
   [
-    { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
+    { name: "e2e-check", what: "the other end-to-end tests", ...ofGate("@check") },
     { name: "lint-new", what: "linters on new files", ...atLowPriority("make lint-new"), read: linters },
     {
       name: "unit-san", what: "the short unit tests under ASan and UBSan",
@@ -84,6 +88,9 @@ const CHECK = [
     { name: "citations", what: "cited numbers and metrics are documented", run: "make citations" },
   ],
 ];
+
+// Only ONLY chooses these. Together they have the files of the steps e2e and e2e-check.
+const SUBJECTS = subjects().map((name) => ({ name, what: "this folder of tests/e2e", ...ofGate(`${name}/`) }));
 
 const MORE = [
   BUILD,
@@ -125,8 +132,8 @@ const MORE = [
     prepare: "make SYSTEM=posix WERROR=1 test-build", ...e2e("@posix", 3, { BEAMGATE: "build/gcc-posix/beamgate" }),
   },
   {
-    name: "e2e-more", what: "slow files, and cases that need root, servers or earlier releases",
-    prepare: "make released && make package", ...e2e("@slow @again", 3, { E2E_TIMEOUT: "900", SEED: FRESH_SEED }),
+    name: "e2e-more", what: "files and cases that need root, servers or namespaces, and fresh seeds",
+    prepare: "make released && make package", ...e2e("@needs @again", 3, { E2E_TIMEOUT: "900", SEED: FRESH_SEED }),
   },
   {
     name: "portable", what: "end-to-end tests of the Hex package's program", prepare: "make package",
@@ -254,16 +261,19 @@ async function runAll(phases) {
 
 // Each chosen step is a phase, since it may still have to build what it shares with another.
 function choosePhases(target) {
-  const only = (process.env.ONLY ?? "").split(/\s+/).filter(Boolean);
-  const all = [...new Set(Object.values(TARGETS).flat(2))];
-  const unknown = only.filter((name) => !all.some((step) => step.name === name));
+  const [only, skip] = ["ONLY", "SKIP"].map((name) => (process.env[name] ?? "").split(/\s+/).filter(Boolean));
+  const all = [...new Set([TEST, CHECK, SUBJECTS, MORE].flat(2))];
+  const unknown = [...only, ...skip].filter((name) => !all.some((step) => step.name === name));
   if (unknown.length) throw new Error(`no step ${unknown} among: ${all.map(({ name }) => name).join(" ")}`);
-  return only.length ? all.filter(({ name }) => only.includes(name)) : TARGETS[target];
+  if (only.length) return all.filter(({ name }) => only.includes(name));
+  const isKept = (phase) => !skip.includes(phase.name);
+  const kept = TARGETS[target].filter(isKept).map((phase) => (Array.isArray(phase) ? phase.filter(isKept) : phase));
+  return skip.length ? kept : TARGETS[target];
 }
 
 async function main(target = "test") {
   const phases = choosePhases(target);
-  const firstTargetOf = (step) => Object.keys(TARGETS).find((name) => TARGETS[name].flat().includes(step));
+  const firstTargetOf = (step) => Object.keys(TARGETS).find((name) => TARGETS[name].flat().includes(step)) ?? "check";
   const tools = firstTargetOf(phases.flat().at(-1));
   if (tools !== "test" && spawnSync("sh", ["rel/setup.sh", tools], { cwd: ROOT, stdio: "inherit" }).status !== 0)
     throw new Error("the tools of these steps are missing");

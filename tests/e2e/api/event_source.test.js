@@ -1,5 +1,4 @@
 // In a browser, an EventSource outlives deploys, and the console's form has a spec's types.
-// @slow takes much CPU or time
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,4 +1,5 @@
 // The client of `ctl types --client` tells what has become of each call (E-3200), on a line with delay.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");

@@ -1,4 +1,5 @@
 // The HTTP API (docs/http.md) with a real node. gen_api.test.js compares its results with those of a channel.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,4 +1,5 @@
 // How the generated client marks, shares and hurries the loops of live(), with a held clock.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { it } = require("node:test");

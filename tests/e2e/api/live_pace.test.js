@@ -1,4 +1,5 @@
 // The pauses of the generated client's live(), with a held clock and a fetch that answers as the gateway does.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { it } = require("node:test");

@@ -1,5 +1,4 @@
 // Live results with each combination of the gateway, the package and the client of the last release and of this one.
-// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

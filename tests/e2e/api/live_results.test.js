@@ -1,5 +1,4 @@
 // `@expose live:` with the generated client's live(), by each transport. live_pace.test.js has the pauses.
-// @slow takes much CPU; live_loops, live_pace and the soak follow results in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,4 +1,5 @@
 // MCP (docs/mcp.md) with the official client in both of its revisions, and with requests that no client would send.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

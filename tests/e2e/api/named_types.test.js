@@ -1,5 +1,4 @@
 // Generated clients know structs, items of streams and errors.
-// @slow type-checks several clients; `generated_client` has the usual one
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // The descriptions of functions: the OpenAPI document before a validator, and the TypeScript of openapi-typescript and
 // of `beamgate ctl types` before `tsc --strict`, with calls through both.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,5 +1,6 @@
 // The rules of the generated client's createQueryAdapter(), on the real core of TanStack Query and with a held clock.
 // live_phoenix.test.js runs them with React and Vue in a browser.
+// @quick
 "use strict";
 globalThis.window = {}; // TanStack and the adapter take a process without it for a server.
 const assert = require("node:assert/strict");

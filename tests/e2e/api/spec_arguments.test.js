@@ -1,5 +1,5 @@
 // With requests.spec_arguments, a @spec narrows the arguments: in descriptions and in checks alike (E-1291, E-1292).
-// @slow takes much CPU or time
+// @again with a fresh seed
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

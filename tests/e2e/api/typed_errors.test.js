@@ -1,4 +1,5 @@
 // With requests.typed_errors, a channel, HTTP and MCP show the same code and details (E-205..E-208).
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

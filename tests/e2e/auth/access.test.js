@@ -1,5 +1,6 @@
 // Who may do what is decided by functions of the services. Every question of this kind is asked here in every way that is no
 // answer, over both ways to call a node: only a yes that was returned is a yes (E-183), and only until news overrules it.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -1,5 +1,6 @@
 // Who may come in and who may join, end to end: tokens made by Erlang's own crypto and by OpenSSL, connect and join
 // functions on a real node, sockets closed by broadcast, and no atom made by any stranger.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

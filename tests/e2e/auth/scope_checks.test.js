@@ -1,5 +1,4 @@
 // A scope ends calls at once and streams at their next check, and may have a team (F-5400 to F-5412).
-// @slow the package's tests and the soak check scopes in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { after, afterEach, before, it } = require("node:test");

@@ -1,6 +1,5 @@
 // Certificates, CAs and secrets are renewed without a reload, and secrets are rotated by one. The cases mostly wait for
 // the next read, so they run side by side.
-// @slow test_key_watch and secret_reload run in the gate
 // @all-watchers
 "use strict";
 const assert = require("node:assert/strict");

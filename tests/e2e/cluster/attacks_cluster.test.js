@@ -1,6 +1,5 @@
 // Attacks from the side of the cluster, and what running out of file descriptors does: the node's port, peers that have
 // the cookie and mean ill, results that are bombs, an epmd that lies. Bounds as in attacks.test.js.
-// @slow the unit tests of cluster/dist and the fuzzers' seeds run in the gate
 // @posix
 // @partly-timed
 // @unwatched it counts descriptors, and takes them away
@@ -11,7 +10,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const zlib = require("node:zlib");
 const { after, before, describe, it } = require("node:test");
-const { Run, SANITIZED, TIMED, config, eventually, patience, sleep, within } = require("../harness");
+const { Run, SANITIZED, TIMED, config, eventually, patience, sleep, soon, within } = require("../harness");
 const { Conn } = require("../client");
 const { Stranger, address, cpu, withstand } = require("../support/attack");
 const { DistPeer, regSend } = require("../support/dist_peer");
@@ -43,7 +42,7 @@ describe("the node's port", () => {
       const late = await run.beam("late");
       assert.equal(await late.run(":net_adm.ping(:'beamgate@127.0.0.1')"), ":pong");
       await late.kill();
-      await within(patience(6000), Promise.all(peers.map((p) => p.closed)), "the rest");
+      await within(soon(6000), Promise.all(peers.map((p) => p.closed)), "the rest");
     });
   });
 
@@ -53,7 +52,7 @@ describe("the node's port", () => {
         const peer = new DistPeer(port);
         await peer.connected;
         peer.socket.write(bytes);
-        await within(patience(3000), peer.closed, "closed");
+        await within(soon(3000), peer.closed, "closed");
       }
     });
   });

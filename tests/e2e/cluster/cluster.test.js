@@ -1,5 +1,6 @@
 // The gateway as a member of the cluster, seen from real BEAM nodes: what 08 §3 says that a node may do to another, and
 // the checks D-01..D-17 that can be seen from outside. Elixir runs on the node; inspect() shows what it got.
+// @quick
 // @all-watchers
 // @partly-timed
 "use strict";

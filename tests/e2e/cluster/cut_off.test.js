@@ -1,5 +1,5 @@
 // A gateway that is cut off from the nodes (N-2900), and one with the name of another (D-2901).
-// @slow needs network namespaces
+// @needs network namespaces
 "use strict";
 const { enterNamespaces } = require("../support/platform");
 

@@ -1,6 +1,5 @@
 // Functions and applications follow a deploy (N-046..N-049, N-051, N-053), and missing nodes are visible (N-054).
 // Nodes that only fit a pattern connect to the gateway by themselves, so that nothing here depends on discovery.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,6 +1,5 @@
 // What clients see when parts of the cluster fail: killed, stopped and restarted nodes, a restarted epmd, a gateway that is
 // killed or told to stop. The rule throughout: every accepted request gets exactly one terminal answer, in time.
-// @slow the soak and the simulator lose nodes in the gate
 // @posix
 // @all-watchers
 // @partly-timed
@@ -10,7 +9,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, TIMED, atLast, config, eventually, patience, promptly, sleep, within } = require("../harness");
+const { BINARY, Run, TIMED, atLast, config, eventually, patience, promptly, sleep, soon, within } = require("../harness");
 const { Conn } = require("../client");
 
 let run, gateway, svc;
@@ -176,7 +175,7 @@ describe("epmd", () => {
   it("already has the name: the second gateway says so and ends with a non-zero code (D-07)", async () => {
     const twin = await run.gateway(config(), { wait: false });
     twin.stopping = true;
-    const exit = await within(patience(15000), twin.exited, () => `end of the twin\n${twin.log()}`);
+    const exit = await within(soon(15000), twin.exited, () => `end of the twin\n${twin.log()}`);
     assert.notEqual(exit.code, 0);
     assert.match(twin.log(), /beamgate@127\.0\.0\.1/);
     assert.ok(await gateway.get("/health"), "the first one goes on");
@@ -235,8 +234,8 @@ describe("the gateway itself", () => {
     const joined = await (await Conn.open(stopping)).join();
     const bare = await Conn.open(stopping);
     const end = stopping.stop();
-    assert.deepEqual(await within(patience(5000), joined.closed, "close"), { code: 1012, reason: "" });
-    assert.deepEqual(await within(patience(5000), bare.closed, "close"), { code: 1012, reason: "" });
+    assert.deepEqual(await within(soon(5000), joined.closed, "close"), { code: 1012, reason: "" });
+    assert.deepEqual(await within(soon(5000), bare.closed, "close"), { code: 1012, reason: "" });
     await end;
     assert.ok(!run.epmdNames().includes("stopping"), "the name is free");
   });

@@ -1,5 +1,4 @@
 // A FLAME runner gets no call and moves no key (N-7601). Like a real one, it has FLAME_PARENT in its environment.
-// @slow the soak has a runner in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

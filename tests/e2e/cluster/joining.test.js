@@ -1,6 +1,5 @@
 // Joining a cluster that exists already: nodes that dial the gateway (N-7602), and what the gateway says about the
 // things that can go wrong (N-7603 to N-7606).
-// @slow starts many nodes; cluster and mesh test joining in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

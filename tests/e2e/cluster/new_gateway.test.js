@@ -1,5 +1,4 @@
 // With default settings, a new gateway gives work to the right nodes from its first call on (N-043, N-7600, N-8950).
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

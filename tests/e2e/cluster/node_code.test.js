@@ -1,5 +1,4 @@
 // How the gateway's code gets to a node, and that docs/reference/node-code.md names all of it.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

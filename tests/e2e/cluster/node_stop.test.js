@@ -1,6 +1,5 @@
 // A node that stops in order finishes its calls, and calls avoid a node that is cordoned or silent.
 // @partly-timed a node stops as soon as its calls have ended
-// @slow takes much CPU or time, and needs the program of 0.5.0
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

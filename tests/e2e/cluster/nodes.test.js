@@ -1,7 +1,7 @@
 // Nodes as a living set: whoever is named for a call is connected, whatever form the name has and whenever the node comes.
 // The configuration names svc only; svc2 and svc3 are known from what svc offers.
 // @partly-timed
-// @slow takes much CPU or time, and some cases need root or nginx
+// @again a case needs root
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,6 @@
 // A cluster over TLS: the gateway among BEAM nodes that run with -proto_dist inet_tls. It calls them, they call it, and its
 // certificate is renewed while the links stay up.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,5 @@
 // With discovery.prefer_listed, new work goes to the nodes that DNS lists (N-7600). A node is `ready` only with its
 // pages (N-7607). tests/unit/cluster/discovery/test_unlisted_nodes.c has the rule's corner cases.
-// @slow test_unlisted_nodes runs in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

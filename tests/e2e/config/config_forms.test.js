@@ -1,4 +1,5 @@
 // The program with values from the environment, and with --application in place of a file.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

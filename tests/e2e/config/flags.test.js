@@ -1,4 +1,5 @@
 // The gateway without a file, and `beamgate ctl` without options (N-068 to N-070).
+// @quick
 // @portable
 // @posix
 "use strict";

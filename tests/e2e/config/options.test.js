@@ -1,4 +1,5 @@
 // The options of a file: a default, a warning, and an option that no longer exists.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,5 +1,4 @@
 // The console in headless Chromium: its layout, the curl line, and what Live shows of functions and applications.
-// @slow Chromium takes much CPU; `browser` tests the console in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

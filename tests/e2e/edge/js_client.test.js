@@ -1,5 +1,6 @@
 // The official client, npm `phoenix`, against the gateway: the session of the recordings (section 0), call by call, and
 // what a client sees of a gateway that restarts.
+// @quick
 // @portable
 // @all-watchers
 "use strict";

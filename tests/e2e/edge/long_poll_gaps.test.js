@@ -1,4 +1,5 @@
 // Long polling over two gateways: a session never goes on behind an answer that was lost between them (L-043, L-056).
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const net = require("node:net");

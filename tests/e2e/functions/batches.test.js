@@ -1,5 +1,4 @@
 // `call_way: batch` beside `erpc` on one node (E-188).
-// @slow takes much CPU, and needs the program of the last release
 // @unwatched it looks into the messages that carry calls, and has traces of its own
 "use strict";
 const assert = require("node:assert/strict");

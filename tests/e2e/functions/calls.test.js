@@ -1,5 +1,6 @@
 // What one call may do to others: a function that kills its node, that is slow, that returns too much, that is missing on some
 // nodes, or whose stream has two producers. Each harms its own request and nothing else.
+// @quick
 // @portable
 // @posix
 "use strict";

@@ -1,6 +1,7 @@
 // The conformance table: tests/conformance/cases.json, one row per case, with the numbers of docs/internals/spec. A row is an
 // upgrade, a plain HTTP request, or a session of steps on a bare socket: send (a message), frame (a raw frame), recv,
 // pong, close, nothing (no frame comes before the answer to a heartbeat).
+// @quick
 // @portable
 // @all-watchers
 "use strict";

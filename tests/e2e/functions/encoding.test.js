@@ -1,6 +1,6 @@
 // Structs that are encoded before they leave their node (E-236) give the answers of those that are sent back to it.
 // ELIXIR_BIN chooses another Elixir, and REAL_LIBS a folder of compiled packages in place of the stand-ins.
-// @slow compiles the package of two releases; structs and described_changesets test encoding in the gate
+// @again with a fresh seed
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

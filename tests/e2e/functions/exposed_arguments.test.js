@@ -1,5 +1,5 @@
 // How the arguments of exposed functions are described and refused. SEED draws other types.
-// @slow the package's tests cast arguments in the gate
+// @again with a fresh seed
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // A node that stops in order waits for the files that it holds (F-1639). Calls run on all three nodes, and each node
 // serves the pages of the host NAME.example.
-// @slow `files` and the soak transfer files in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

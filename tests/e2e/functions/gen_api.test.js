@@ -1,6 +1,7 @@
 // Runs tests/gen_api/table.js. By default beamgate's frames are compared with the recorded frames of the
 // library's gateway, and the service uses stand-ins. With PHOENIX_GEN_API=compare (`make phoenix`) one service node
 // with the real library serves both gateways. PHOENIX_GEN_API=record (`RECORD=1`) records the library first.
+// @quick
 // @unwatched the recordings have the whole request_info, without a traceparent
 "use strict";
 const assert = require("node:assert/strict");

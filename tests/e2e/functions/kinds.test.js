@@ -2,6 +2,7 @@
 // tests/conformance/kinds.json: `cites` are numbers of docs/internals/spec, `want` there says that the library does otherwise. A row
 // says what comes back for `call` with `args`: ok (a result; ok_like: a pattern, ok_raw: JSON text), error (the text
 // of an error Response), bad (the text about an argument), or all frames; `noted` and `ran` what the function itself saw.
+// @quick
 // @unwatched it compares the keys of request_info, to which a trace adds its traceparent
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,4 @@
 // Large messages use the heap's pages again, which is cheaper than new ones. Those pages must still return (W-014).
-// @slow waits for two passes over the heap
 "use strict";
 const assert = require("node:assert/strict");
 const net = require("node:net");

@@ -1,6 +1,5 @@
 // Large results are converted on another thread (W-070): others are served meanwhile, and each way of calling gets what
 // it gets for a small result.
-// @slow takes much CPU or time
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

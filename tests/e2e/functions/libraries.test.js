@@ -1,5 +1,5 @@
 // The real ToonEx and ClusterHelper, from the folder of compiled packages that LIBRARIES names (P-3500, E-3551).
-// @slow needs the real libraries
+// @needs the real libraries
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,7 +1,6 @@
 // Which FunConfig serves on which node, while nodes of two releases come and go. Twelve services share three nodes:
 // each way to deliver FunConfigs with each way to name nodes. Each case asks a lone gateway, one with workers and a
 // fleet.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

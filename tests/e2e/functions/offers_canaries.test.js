@@ -1,6 +1,5 @@
 // Two old nodes and a canary whose FunConfigs differ in what decides before a node is chosen (S-205, S-206). No node
 // stops here: each case has a service of its own.
-// @slow starts many nodes; the simulator has canaries too
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // Which nodes a push reaches with and without borrowing, and what the operator is told of that (S-202, S-208, S-209).
 // Each case has a service of its own.
-// @slow the simulator checks offers in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

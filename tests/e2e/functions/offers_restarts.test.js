@@ -1,6 +1,5 @@
 // What a node is called by after nodes and gateways have stopped, restarted or hung (S-200..S-208). A gateway borrows
 // FunConfigs or not, and runs alone or as a member with workers that only hears of pushes from its fleet.
-// @slow nodes restart, and grace periods pass; needs jq
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

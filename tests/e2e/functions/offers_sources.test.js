@@ -1,6 +1,5 @@
 // FunConfigs that do not come from a visible node at its start: changes at run time, pushes for other nodes, an
 // imported gateway, and hidden nodes. Each case asks a lone gateway and a fleet, both with requests.borrow_configs.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

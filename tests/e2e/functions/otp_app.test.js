@@ -1,5 +1,4 @@
 // S-8000..S-8003: an entry with otp_app serves all services of an application, through deploys, reloads and upgrades.
-// @slow starts many nodes; the soak has a service by otp_app in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

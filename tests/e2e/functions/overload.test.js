@@ -1,5 +1,4 @@
 // Limits on running calls, and nodes that are avoided, as clients and operators see them (E-240 to E-249).
-// @slow takes much CPU; test_request_overload has the limits in the gate
 // @all-watchers
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,6 @@
 // Services push their functions to the gateway, as a real Elixir node with the library's ConfigPusher does it
 // (TestPusher makes the same calls): S-110..S-123 term for term, then clients call what was pushed.
+// @quick
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

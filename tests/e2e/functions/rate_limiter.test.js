@@ -1,5 +1,6 @@
 // Rate limits as clients and the operator see them: whose share is counted, dry runs, the end of a window, and what
 // SIGUSR1 tells.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

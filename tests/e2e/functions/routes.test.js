@@ -1,5 +1,4 @@
 // A call with a key finds its node through resets and restarts, in two workers (E-167, E-171..E-173).
-// @slow test_request_routes and the simulator have keys in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,5 +1,5 @@
 // A node that cannot be reached neither holds up nor moves the keys of other nodes (E-171, S-201, S-205).
-// @slow a node is unknown for five seconds, in which the test must have made its calls
+// @timed its calls must come in the five seconds for which a node is unknown
 "use strict";
 const assert = require("node:assert/strict");
 const { afterEach, beforeEach, it } = require("node:test");

@@ -1,5 +1,5 @@
 // A call with a key finds its node while gateways start, in a fleet, and through an upgrade (E-167, E-171).
-// @slow a node is awaited for five seconds, in which the test must have made its calls
+// @timed its calls must come in the five seconds for which a node is awaited
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,5 @@
 // Which nodes serve a service: those that a function names (F-081), those of an earlier push (N-048), and whether they
 // see each other (N-058). The gateway has two workers.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

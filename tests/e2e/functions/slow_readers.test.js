@@ -1,5 +1,4 @@
 // A client that asks for more than it can read at once (E-013).
-// @slow test_edge_slow and test_unsent_budget run in the gate
 // @all-watchers
 // @posix
 // @partly-timed

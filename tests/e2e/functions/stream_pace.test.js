@@ -1,6 +1,5 @@
 // An exposed stream goes at its reader's pace, and holds little while it rests. The exports are larger than the
 // backlog's limit and the kernel's buffers together, so each would fail if its producer were not held.
-// @slow exports much; `sizes` has streams in batches in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,5 +1,6 @@
 // The exchanges recorded from the library, replayed frame by frame (sections 1 to 10 of the recordings). What
 // may differ, and what may not, is in compareFrames() of client.js.
+// @quick
 // @all-watchers
 // @unwatched the recordings have the whole request_info, without a traceparent
 "use strict";

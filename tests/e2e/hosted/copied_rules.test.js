@@ -1,7 +1,6 @@
 // The code for nodes repeats rules of Bandit, Thousand Island, WebSock, Plug and Phoenix. This file asks them for their
 // limits, defaults, callbacks and options, so it fails when a release changes or adds one. Then serve that rule, or
 // name it in docs/reference/differences.md. `make phoenix` runs this.
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");

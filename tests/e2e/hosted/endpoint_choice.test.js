@@ -1,5 +1,4 @@
 // Which endpoint is served, by `beamgate run` and by a separate gateway, for a table of applications (N-2100).
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

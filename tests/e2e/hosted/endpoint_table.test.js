@@ -1,6 +1,7 @@
 // One table of endpoint declarations and requests, in tests/hosted/table: the gateway must answer as the application's
 // own endpoint does. `make phoenix` asks both. `make test` asks the gateway in front of the stand-in, and compares with
 // what the real endpoint of Phoenix 1.8 has answered. `make phoenix RECORD=1` records those answers anew.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

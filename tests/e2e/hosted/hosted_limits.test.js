@@ -1,5 +1,4 @@
 // What the gateway refuses to an application's clients is named in the log, the console and health (O-2500).
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const http2 = require("node:http2");

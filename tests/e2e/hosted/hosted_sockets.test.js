@@ -1,5 +1,6 @@
 // An application with several sockets, as its clients see it. `make test` runs this with the stand-in. `make phoenix`
 // runs it with real Phoenix, whose own endpoint must then pass the same cases.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // If nothing has stopped, slow drainers go first, and no notice follows them (H-7206).
 // `make phoenix` runs this with Phoenix.
-// @slow starts an application for each case; the soak draws the notice in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -1,6 +1,5 @@
 // Moves that lack something: time, a successor, or a client that joins again.
 // `make phoenix` runs this with Phoenix.
-// @slow waits for real timeouts
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -2,7 +2,6 @@
 // Otherwise its clients are closed, and their next joins wait for its save (H-7209). The gateway says so before the
 // first deploy (H-7207).
 // `make phoenix` runs this with Phoenix.
-// @slow starts an application for each case; the soak draws the notice in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -1,6 +1,5 @@
 // A deploy in which the old application ends before its clients join the next node, beside all that can delay that end.
 // `make phoenix` runs this with Phoenix.
-// @slow waits for real timeouts, and needs the last release
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

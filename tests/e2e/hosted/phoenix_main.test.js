@@ -1,6 +1,6 @@
 // The phoenix.js and the endpoint of Phoenix's main branch: numbered polls on a line that loses them (L-090), and
 // resumable sockets (A-7101). The endpoint's own port is the control.
-// @slow needs make phoenix PHOENIX=main
+// @needs make phoenix PHOENIX=main
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -2,7 +2,6 @@
 // (B-209, B-211), and PubSubs of different names share nothing (B-026, B-027). With PHOENIX_APP the nodes run the real
 // phoenix_pubsub. Each case has a cluster of its own, and they run side by side.
 // @partly-timed
-// @slow takes much CPU or time
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,6 @@
 // One message, many clients: two Elixir nodes with PubSub, of which the gateways are told one, and two gateways that nobody has told
 // of each other.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -1,5 +1,6 @@
 // Relay groups as PhoenixGenApi has them (R-): its guide with phoenix.js clients, the same groups on two gateways, and an
 // Elixir node that uses them by rpc.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,5 @@
 // The gateway gets and renews its certificate from pebble, through failures of either side.
-// @slow needs pebble, and waits for renewals
+// @needs pebble, and waits for renewals
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");

@@ -1,5 +1,5 @@
 // A live site moves to ACME by the manual's steps, and loses no visitor when its authority or its names change.
-// @slow needs pebble, and waits for renewals
+// @needs pebble, and waits for renewals
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,5 @@
 // The examples of docs/proxies.md as they stand, before three gateways with pages and functions on hosts of their own.
-// @slow needs network namespaces
+// @needs network namespaces
 "use strict";
 const { enterNamespaces } = require("../support/platform");
 

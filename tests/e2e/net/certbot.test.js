@@ -1,6 +1,6 @@
 // The manual's recipe for certbot, as it is written, against pebble and beside another site's certificate. The gateway
 // runs as its own user, and a script stands in for systemctl. Changes to /etc and /var stay in the test's namespace.
-// @slow needs pebble, certbot and root
+// @needs pebble, certbot and root
 "use strict";
 const assert = require("node:assert/strict");
 const { X509Certificate } = require("node:crypto");

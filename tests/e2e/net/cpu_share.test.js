@@ -1,6 +1,5 @@
 // One address cannot stall the gateway with work whose price it chooses (W-8100 to W-8111), with default limits. The
 // unit tests of cpu_share count the shares with a held clock, and `make bench ONLY=costly_address` has the times.
-// @slow makes the gateway work hard; its unit tests run in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

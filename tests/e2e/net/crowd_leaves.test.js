@@ -1,6 +1,5 @@
 // A crowd that leaves at once holds nobody up (W-013), and a long frame is read in few turns (W-042). Both are judged
 // by the order of events, so the pace of the machine does not matter.
-// @slow takes much CPU or time
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,6 @@
 // Hostile clients by seed against the real gateway and a real node: nobody else notices, nothing is left, and no name of
 // theirs becomes an atom of the cluster. SEED=n begins with another seed, ROUNDS=n runs more of them (make fuzz-e2e).
-// @slow takes much CPU or time
+// @again with a fresh seed
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

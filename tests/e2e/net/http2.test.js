@@ -1,5 +1,6 @@
 // HTTP/2 with real clients: pages, polls, the HTTP API and MCP on one connection, and Chromium (U-018 to U-021).
 // The gateway has two workers. tests/unit/net/test_http2.c has the limits.
+// @quick
 // @portable
 // @posix
 "use strict";

@@ -1,5 +1,5 @@
 // Clients that fail all their requests at any GOAWAY meet the end of idle connections, on a line with delay (U-020).
-// @slow needs Java, and undici from npm
+// @needs Java, and undici from npm
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

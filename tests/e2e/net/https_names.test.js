@@ -1,5 +1,4 @@
 // What each name of a site gets: its certificate, a redirect, or a finding. No order succeeds here; see acme_move.
-// @slow `tls` and https_front run in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

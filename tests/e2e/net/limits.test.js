@@ -1,4 +1,5 @@
 // Limits as an operator meets them: the configuration, the answers, the counters, the log, and SIGHUP.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,6 @@
 // Behind proxies: who the client is by the PROXY protocol and by X-Forwarded-For, who is not believed, and that limits, logs
 // and rate limits go by the client's own address. The tests play the proxy, at 127.0.0.1; 127.0.0.9 is a stranger.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");

@@ -1,6 +1,6 @@
 // The configurations of nginx and haproxy in docs/proxies.md, run as they stand there in front of two gateways: clients come
 // through with their own address, and a gateway that stops refuses nobody.
-// @slow needs nginx
+// @needs nginx
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,4 @@
 // What all clients share: one takes all that he may, and another is served within his usual time.
-// @slow test_request_share runs in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,6 @@
 // `beamgate ctl` against a running gateway: every command for people, for programs and on a real terminal (script(1) makes
 // one), and who is not let in. What the socket itself refuses: tests/unit/ops/ctl/test_ctl_request.c.
+// @quick
 // @again some cases need root or nginx
 // @posix
 "use strict";

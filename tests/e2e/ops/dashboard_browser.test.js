@@ -1,6 +1,6 @@
 // The real Phoenix LiveDashboard on a gateway, through every page in Chromium (O-2801..O-2806).
 // `make phoenix T=dashboard` builds the application of tests/dashboard and runs this. Cases run in order.
-// @slow needs the real LiveDashboard
+// @needs the real LiveDashboard
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

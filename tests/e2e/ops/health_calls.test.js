@@ -1,5 +1,4 @@
 // When health hears of calls that take long to end (O-162), with a window of 4 s in place of 20.
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

@@ -1,7 +1,7 @@
 // The port for operators, as its readers use it: a real Prometheus scrapes a gateway that is at work, promtool checks the
 // page and the alerts, and every expression of the dashboard and the alerts finds something. Both are set up as
 // docs/monitoring.md says. Its log is JSON.
-// @slow needs Prometheus
+// @needs Prometheus
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

@@ -2,7 +2,7 @@
 // sockets and tables opened and closed, pages turned, intervals changed, nodes switched away and back, while clients come,
 // call and go. Nothing in Observer may crash or ask, every call of a client must be answered, nothing may be left at the
 // end. One round takes some ten seconds; `make observer-clicks MINUTES=10` goes on, on OTP 25 and OTP 27.
-// @slow needs Observer's window
+// @needs Observer's window
 // @unwatched it counts descriptors
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,7 +1,7 @@
 // The GUI of Observer on the gateway, tab by tab, as an operator uses it (08 §5, D-20, D-21): texts of the widgets are
 // checked, mouse clicks open, kill and trace. On the OTP of this machine; and on OTP 27 where its tree of files has
 // Observer already (`make observer` brings it). OBSERVER_PICTURES=DIR keeps a picture of each tab.
-// @slow needs Observer's window
+// @needs Observer's window
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,4 @@
 // What an operator sees while two releases of a service run (S-208).
-// @slow health waits for a minute
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

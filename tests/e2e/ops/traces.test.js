@@ -1,6 +1,7 @@
 // Distributed traces from end to end: a page's traceparent, the gateway's spans at a collector, and the same trace in the
 // Elixir code that is called, also on the next node. The collector is a small HTTP server that takes what OTLP allows and
 // nothing else.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");

@@ -1,6 +1,5 @@
 // Troubles on real nodes (O-162, O-163): each has its finding, which goes with the cure, and no healthy use has
 // an error. Every row runs against one process and against two workers, with a window of 4 s in place of 20.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");

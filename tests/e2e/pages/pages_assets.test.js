@@ -1,6 +1,5 @@
 // Assets while nodes have different versions (U-040, U-041), and their cache (U-042 to U-044).
 // tests/unit/pages/test_asset_cache.c has the rules for headers, and the bounds.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");

@@ -1,5 +1,4 @@
 // Pages while nodes start, stop and die, and while the gateway's two workers are replaced (U-009 to U-011).
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");

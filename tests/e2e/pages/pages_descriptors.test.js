@@ -1,5 +1,4 @@
 // A node that runs out of file descriptors answers its pages late, and loses none (U-7500).
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

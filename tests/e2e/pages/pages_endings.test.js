@@ -1,5 +1,4 @@
 // A response that breaks off never looks complete (U-2401), and an early one does not cut its request (U-2402).
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");

@@ -1,5 +1,4 @@
 // The cache compresses text files (U-2801), and a file stands in for an application that is down (U-2802).
-// @check
 // @all-watchers
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // The listener for pages on the node: what Bandit knows of the visitor, and what happens beside a version of a library
 // that nobody has tested.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");

@@ -1,5 +1,5 @@
 // Pages when packets to a node are dropped without a word (U-034), and when descriptors are short (U-035).
-// @slow needs network namespaces
+// @needs network namespaces
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");

@@ -1,6 +1,6 @@
 // Pages between two network namespaces with Linux's default settings, where a port in TIME_WAIT is lost for a minute
 // (U-036). PORTS_SECONDS sets the duration; `make page-ports` runs for two minutes.
-// @slow needs network namespaces
+// @needs network namespaces
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");

@@ -1,5 +1,4 @@
 // What the last release offered keeps working: today's program must give every result of its record.
-// @check
 // @unwatched the record was made without watchers
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,4 @@
 // The ACME folder that a release has written opens whole, and causes no order. The clock is that of the record.
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,5 +1,4 @@
 // A project from the last release's installer, and the client that this release has generated, work unchanged.
-// @check
 // @again
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // Each format of a push snapshot that a release has ever written opens whole. The node that has pushed has restarted
 // since, so the gateway lends it the stored FunConfigs.
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,6 @@
 // Runs the command and the environment of each example in rel/ as a container would: as process 1 of user 10001 on a
 // read-only root, in a network of its own. Kubernetes, Fly.io and Docker themselves are not run.
-// @slow runs whole examples
+// @needs network namespaces
 "use strict";
 const { Platform, SERVICE, enterNamespaces } = require("../support/platform");
 

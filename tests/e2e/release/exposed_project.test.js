@@ -1,5 +1,5 @@
 // The ExUnit tests of tests/mix, which test `@expose` through Beamgate.Test, the installer and the generator.
-// @check
+// @quick
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

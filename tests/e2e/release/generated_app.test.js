@@ -1,6 +1,5 @@
 // The generator and its one file in development, tests, types and a release, on the stand-in for Phoenix. The cases
 // build on each other. phoenix_api runs the guide with the real generators.
-// @slow starts Mix two dozen times; exposed_project and compat_project test the tasks in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,6 @@
 // Follows docs/growing-api.md with Phoenix's generators, PostgreSQL and Chromium, and then compares generated modules
 // with JSON controllers. Each case needs the earlier ones. The application stays, so CASE="in a browser" repeats one.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,5 @@
 // The files of the Hex package, as `make package` leaves them: its portable programs, and its use by a Mix project.
-// @slow needs `make package`
+// @needs `make package`
 // @unwatched it tests when libcurl is loaded
 // @unsanitized it runs the package's own programs
 "use strict";

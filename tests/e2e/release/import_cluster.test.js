@@ -1,5 +1,4 @@
 // `beamgate --import` in clusters of several kinds, and what becomes of its file when the nodes are replaced (N-075).
-// @slow waits for a finding of health
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,7 +1,7 @@
 // Live results in a generated Phoenix application, with Ecto's default pool and PostgreSQL: 500 followers of one list,
 // and the code of docs/live.md and docs/single-page.md with the real Vite, React, Vue and TanStack Query. Each case
 // needs the earlier ones.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,7 +1,6 @@
 // Follows the manual as a new user does. Files, code and commands are taken from the pages; only addresses, ports and
 // paths are replaced. `make phoenix` runs this with the real PhoenixGenApi and Phoenix, other runs with stand-ins.
 // @partly-timed
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

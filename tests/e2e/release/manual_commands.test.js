@@ -1,5 +1,6 @@
 // The command lines of the manual, the man page and --help that configure a gateway by flags pass --check.
 // manual.test.js checks the manual's YAML, and runs the commands of the guides.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -1,5 +1,4 @@
 // Runs the examples with `@expose` of the manual's topic pages in a Mix project, and calls them.
-// @slow compiles the package, as the guide's test in `manual` does
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,6 +1,5 @@
 // Beamgate.Test in the project of tests/mix: how it starts and fails, and what it leaves behind.
 // @partly-timed
-// @slow starts many VMs; exposed_project runs the project's own tests in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // Follows docs/moving.md from the import to the way back, with its commands as they stand on the page (N-075, E-048,
 // E-049, E-180). The cases build on each other.
-// @slow runs whole examples
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,6 +1,6 @@
 // Follows docs/phoenix-api.md and docs/phones.md with Phoenix's generators, PostgreSQL and Chromium. Each step needs
 // the earlier ones. The application stays, so CASE="step 6" repeats one.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,5 @@
 // The section on Phoenix in docs/functions.md, with the real Phoenix and its code reloader.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const path = require("node:path");

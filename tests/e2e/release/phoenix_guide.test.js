@@ -1,5 +1,4 @@
 // Runs the commands of docs/phoenix.md in their order; only addresses, ports and paths are replaced.
-// @slow runs whole examples
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

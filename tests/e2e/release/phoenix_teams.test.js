@@ -1,6 +1,6 @@
 // Two teams and an admin, on Phoenix's generators and PostgreSQL. The first two cases make the application, which
 // stays, so CASE="F-" repeats the others.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

@@ -1,6 +1,6 @@
 // What a team does after the guide, with Phoenix's generators: tests without the C libraries, browser tests, Mix in
 // production, and the removal. The commands are those of testing.md and install.md. Each case needs the first one.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

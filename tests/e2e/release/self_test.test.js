@@ -1,5 +1,4 @@
 // `mix beamgate.self_test` in a project without Phoenix or JSON: it passes, and names the part that is broken.
-// @slow starts two VMs for each part that it breaks
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,6 @@
 // Follows the guides from `mix phx.new` to a release with the front end of docs/single-page.md, which has a form and an
 // upload, and with the image of docs/files.md. Nothing edits the gateway's file. Each case needs the earlier ones.
-// @slow needs make phoenix
+// @needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

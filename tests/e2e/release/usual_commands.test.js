@@ -1,6 +1,5 @@
 // `mix phx.server` by its alias, the client's file, and a release's bin/server, on the stand-in for Phoenix.
 // phoenix_api runs them on the original.
-// @slow builds a release; start_and_stop starts one in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,4 @@
 // What an application hears of its stop: behind a separate gateway (U-3000), and under `beamgate run` (N-3000).
-// @slow start_and_stop and the soak stop applications in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,5 @@
 // Pages wait while Phoenix's own code reloader compiles the endpoint (A-076): on the own port, and under `run`.
-// @slow needs the real Phoenix, and compiles for 14 s
+// @needs the real Phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const path = require("node:path");

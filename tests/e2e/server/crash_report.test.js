@@ -1,5 +1,4 @@
 // A fatal signal logs a report, which the symbols of a stripped program resolve (O-7500).
-// @check
 // @unsanitized a sanitizer reports faults itself
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,6 +1,5 @@
 // Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member
 // a is one process, b has two workers, and c is the one that comes and goes.
-// @slow takes much CPU or time, and some cases need the program of the last release
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -398,7 +397,7 @@ describe("idempotency keys in a fleet", () => {
   });
 
   it("says that a key is running elsewhere, and that its outcome is unknown after a crash", async () => {
-    const slow = (gateway) => post(gateway, "user_service/slow", { ms: 4000 }, { key: "slow" });
+    const slow = (gateway) => post(gateway, "user_service/slow_long", { ms: 19000 }, { key: "slow" });
     await allReady(3);
     const first = slow(c).catch(() => {});
     await eventually(async () => (await ctl(c, "--json", "stats")).json.beamgate.requests_in_flight > 0, "it runs");

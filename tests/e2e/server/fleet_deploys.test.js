@@ -1,6 +1,6 @@
 // Three members on hosts of their own, behind the HAProxy of docs/proxies.md, go through a rolling upgrade, a split and
 // a member that is cut off, under load (W-2601, W-2606). Ticks are short, so links end while the network is broken.
-// @slow needs network namespaces
+// @needs network namespaces
 "use strict";
 const { Platform, enterNamespaces } = require("../support/platform");
 

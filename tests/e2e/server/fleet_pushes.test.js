@@ -1,7 +1,6 @@
 // A pushed service through the life of its nodes: all members of a fleet know the nodes that one is told of, and a new
 // member serves what the running ones do (W-2601, W-2653). Member b has two workers. Each FunConfig names only its own
 // node, so a single call shows which release serves; functions/offers.test.js has calls that are spread.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -1,6 +1,5 @@
 // `beamgate run` with a real release of a stand-in application. examples.test.js has it in containers.
 // @posix
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawnSync } = require("node:child_process");

@@ -1,5 +1,4 @@
 // The same application alone and under `beamgate run`, compared in what it sees and what a visitor gets.
-// @slow takes much CPU or time
 // @posix
 "use strict";
 const assert = require("node:assert/strict");

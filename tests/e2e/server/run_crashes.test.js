@@ -1,5 +1,4 @@
 // Under `beamgate run`, the application outlives the faults of the process that serves (N-7500 to N-7502).
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

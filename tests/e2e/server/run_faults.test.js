@@ -1,6 +1,5 @@
 // The worker of `beamgate run` hangs, or dies during a start, an upgrade or a stop (N-7500 to N-7502).
 // run_crashes.test.js has the usual crash.
-// @slow waits ten seconds for a worker that hangs
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

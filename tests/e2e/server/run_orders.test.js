@@ -1,6 +1,5 @@
 // Starts under `beamgate run` in orders that are rare by themselves ("Orders of events" in spec/run.md).
 // ELIXIR_BIN chooses another Elixir.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -1,6 +1,5 @@
 // Under `beamgate run`, the application stops in its own order, and Phoenix closes its sockets (P-7211).
 // `make phoenix` runs this with Phoenix.
-// @slow starts a release for each case; start_and_stop stops one in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,6 @@
 // Each of many starts under `beamgate run` has the log and the settings of the application alone (N-2102).
 // The test uses the newest Elixir that can be had, or that of ELIXIR_BIN. STARTS=3 makes it short.
-// @slow starts sixty VMs
+// @needs OTP 26 or later, which it gets with micromamba
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

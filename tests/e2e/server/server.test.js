@@ -1,4 +1,5 @@
 // The daemon as its operator sees it: health, readiness, limits and their answers, command line and bad configurations.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,5 +1,4 @@
 // The first clients wait until the gateway can serve (P-4241), and only work holds its stop (P-4240).
-// @check
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,5 +1,4 @@
 // A worker that stands still, also inside a shared table, makes answers late but not wrong (W-7502 to W-7505).
-// @check
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

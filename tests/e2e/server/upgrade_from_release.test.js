@@ -1,5 +1,4 @@
 // `ctl upgrade` from the last release's program, whose parent then has this release's workers (W-057).
-// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,6 +1,5 @@
 // A team goes from the last release to this one, and back, without a lost call: by `ctl upgrade`, by a restart, and
 // in a fleet. Its node keeps the last release's Mix package.
-// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -181,7 +180,7 @@ describe("a team on the last release", { skip: RELEASE.skip || LINUX_ONLY }, () 
         targets = [...members];
         await assertServes(members[i], ...pushed);
         // In the first round the members differ, and each hears what the other is told.
-        for (const [told, other] of [members, members.toReversed()]) {
+        for (const [told, other] of [members, [...members].reverse()]) {
           pushed.push(`pushed${++count}`);
           await push(told, pushed.at(-1));
           await eventually(() => assertServes(other, ...pushed).then(() => true), `${other.name} has heard`);

@@ -1,5 +1,4 @@
 // Three workers look like one gateway to operators, and a worker that dies or hangs is replaced.
-// @slow workers_clients, workers_changes and the soak have workers in the gate
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

@@ -1,4 +1,5 @@
 // Clients see one gateway, whichever of three workers their connections meet.
+// @quick
 // @portable
 "use strict";
 const assert = require("node:assert/strict");

@@ -2,7 +2,7 @@
 // is upgraded. After each round, everything that was acknowledged must hold on every worker (W-054, R-118, R-119).
 //   SEED    chooses the events and the changes (1); the timing of the processes is not repeated
 //   ROUNDS  is the number of events for each way in which the gateways are joined (3)
-// @slow takes much CPU or time
+// @again with a fresh seed
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

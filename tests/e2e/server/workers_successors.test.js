@@ -1,5 +1,4 @@
 // A worker that replaces another has the files (W-055), keys, functions and applications (W-056) of the others.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");

@@ -1,6 +1,5 @@
 // Upgrades of a gateway with workers refuse no connection and leak nothing, and one that fails changes nothing.
 // @partly-timed
-// @slow starts many generations of workers; the soak upgrades too
 // @unwatched it counts descriptors and memory
 "use strict";
 const assert = require("node:assert/strict");
