@@ -1,4 +1,4 @@
-// The gateway as a member of the cluster, seen from real BEAM nodes: what 08 §3 says that a node may do to another, and
+// The gateway as a member of the cluster, seen from real BEAM nodes: what D-1300 says that a node may do to another, and
 // the checks D-01..D-17 that can be seen from outside. Elixir runs on the node; inspect() shows what it got.
 // @quick
 // @all-watchers
@@ -32,7 +32,7 @@ describe("connecting", () => {
     assert.equal(await peer.run(`Node.ping(${GW})`), ":pong");
   });
 
-  it("accepts Node.connect and stays hidden (08 §1.3)", async () => {
+  it("accepts Node.connect and stays hidden (D-1103)", async () => {
     assert.equal(await peer.run(`Node.connect(${GW})`), "true");
     assert.equal(await peer.run(`{${GW} in Node.list(:hidden), ${GW} in Node.list()}`), "{true, false}");
   });
@@ -121,7 +121,7 @@ describe("calls into the gateway", () => {
     assert.equal(await peer.run(`:rpc.block_call(${GW}, :erlang, :node, [])`), ":\"beamgate@127.0.0.1\"");
   });
 
-  it("a call of a fun is undef, not a hang (08 §3.1)", async () => {
+  it("a call of a fun is undef, not a hang (D-1301)", async () => {
     const value = await peer.run(`try do :erpc.call(${GW}, fn -> 1 end, 30000) catch k, e -> {k, e} end`);
     assert.match(value, /^\{:error, \{:exception, :undef, /);
   });

@@ -22,7 +22,7 @@ const lacking = missing();
 // wx says so when ObserverDriver.texts() reads a row that goes meanwhile: not Observer's doing.
 const OWN_FAULT = /invalid item index in GetItem|GetString.. : wrong listbox index/;
 
-// A second pair of eyes: asks what Observer asks and checks the three answers of which Observer would die (08 §5.2): a
+// A second pair of eyes: asks what Observer asks and checks the three answers of which Observer would die (D-1500): a
 // scheduler whose total does not grow, allocators without carriers, a tree with a box that hangs on none.
 const WATCH = `
 defmodule Watch do

@@ -1,4 +1,4 @@
-// The GUI of Observer on the gateway, tab by tab, as an operator uses it (08 §5, D-20, D-21): texts of the widgets are
+// The GUI of Observer on the gateway, tab by tab, as an operator uses it (D-1500, D-20, D-21): texts of the widgets are
 // checked, mouse clicks open, kill and trace. On the OTP of this machine; and on OTP 27 where its tree of files has
 // Observer already (`make observer` brings it). OBSERVER_PICTURES=DIR keeps a picture of each tab.
 // @needs Observer's window
