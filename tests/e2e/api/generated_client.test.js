@@ -441,16 +441,21 @@ describe("the generated client", { concurrency: true }, () => {
     }));
 });
 
+// Before 1.8.20, phoenix.js numbers nothing, so the gateway cannot tell a repeated request from a new one.
+class UnnumberedLongPoll extends LongPoll {
+  degraded = true;
+}
+
 // A browser repeats a request by itself when a connection that it has reused is reset.
 it("long polling: does not send a call again whose answer was lost before a handover", async (t) => {
   const args = job();
   let isLost = false;
-  class Lossy extends LongPoll {
-    ajax(method, headers, body, onTimeout, callback) {
-      super.ajax(method, headers, body, onTimeout, (answer) => {
+  class Lossy extends UnnumberedLongPoll {
+    ajax(method, headers, body, params, onTimeout, callback) {
+      super.ajax(method, headers, body, params, onTimeout, (answer) => {
         if (isLost || !JSON.stringify(answer).includes(args.id)) return callback(answer);
         isLost = true;
-        this.ajax(method, headers, body, onTimeout, callback);
+        this.ajax(method, headers, body, params, onTimeout, callback);
       });
     }
   }
@@ -462,10 +467,10 @@ it("long polling: does not send a call again whose answer was lost before a hand
 });
 
 it("long polling: runs a call once whose POST is repeated, and does not refuse the copy", async (t) => {
-  class Repeating extends LongPoll {
-    ajax(method, headers, body, onTimeout, callback) {
-      const repeat = () => super.ajax(method, headers, body, onTimeout, callback);
-      super.ajax(method, headers, body, onTimeout, body?.includes("request_id") ? repeat : callback);
+  class Repeating extends UnnumberedLongPoll {
+    ajax(method, headers, body, params, onTimeout, callback) {
+      const repeat = () => super.ajax(method, headers, body, params, onTimeout, callback);
+      super.ajax(method, headers, body, params, onTimeout, body?.includes("request_id") ? repeat : callback);
     }
   }
   const { client, channel } = await connect(t, { transport: Repeating });
@@ -483,9 +488,9 @@ it("long polling: runs a call once whose POST is repeated, and does not refuse t
 class KeptLongPoll extends LongPoll {
   agents = { GET: new http.Agent({ keepAlive: true }), POST: new http.Agent({ keepAlive: true }) };
 
-  ajax(method, headers, body, _onTimeout, callback) {
+  ajax(method, headers, body, params, _onTimeout, callback) {
     const answer = (response) => this.isActive() && callback(response);
-    const request = http.request(this.endpointURL(), { method, headers, agent: this.agents[method] });
+    const request = http.request(this.endpointURL(params), { method, headers, agent: this.agents[method] });
     request.on("response", (response) => json(response).then(answer, () => answer(null)));
     request.on("error", () => answer(null)).end(body);
   }
@@ -503,8 +508,8 @@ for (const [name, end] of Object.entries({ "a stop": (at) => at.stop(), "an upgr
     const args = job();
     let cross, answer;
     class Slow extends KeptLongPoll {
-      ajax(method, headers, body, onTimeout, callback) {
-        super.ajax(method, headers, body, onTimeout, async (response) => {
+      ajax(method, headers, body, params, onTimeout, callback) {
+        super.ajax(method, headers, body, params, onTimeout, async (response) => {
           if (method === "GET" && cross) await cross();
           callback(response);
         });
