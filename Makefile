@@ -6,7 +6,7 @@
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
-VERSION := 3.0.0
+VERSION := 3.1.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
@@ -136,7 +136,7 @@ $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Mak
 $(BUILD)/ops/console/console_assets.o: $(wildcard $(addprefix c_src/ops/console/console*.,html js css))
 
 # The last release, from the history of this clone, for the tests of upgrades.
-released: build/released/1acda5e2/beamgate
+released: build/released/b15ceb6b/beamgate
 build/released/%/beamgate:
 	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)
 	$(Q)$(MAKE) -s -C $(@D) BUILD=out CFLAGS="-O0 -U_FORTIFY_SOURCE" SANITIZE= WERROR= >/dev/null && cp $(@D)/out/beamgate $@

@@ -41,7 +41,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: beamgate
-          image: beamgate:3.0.0
+          image: beamgate:3.1.0
           # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:

@@ -535,7 +535,7 @@ guide_release() ( # NAME [PACKAGE]
 )
 last_release=$(dirname "$build")/package-2.0.0
 unpack_last_release() {
-    mkdir -p "$last_release" && git -C "$here/../.." archive 1acda5e2 Makefile mix.exs erl_src | tar -x -C "$last_release"
+    mkdir -p "$last_release" && git -C "$here/../.." archive b15ceb6b Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
 if wants wide; then
     unpack_last_release || die "case wide needs a git clone"

@@ -3,4 +3,4 @@
 // A break for users also stands in CHANGELOG.md. A row that nothing needs fails the test.
 "use strict";
 
-module.exports = [{ probe: / --defaults /, result: /./, why: "the flag had no effect" }];
+module.exports = [];

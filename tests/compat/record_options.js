@@ -38,6 +38,7 @@ const SURROUNDINGS = [
   channel({ broadcasts: true, history: { size: 1 } }),
   channel({ require_user: true, relay: { group: "g" } }),
   { services: [service] },
+  { services: [{ nodes }] },
   { services: [{ ...service, version_module: "A", version_function: "v" }] },
   { services: [{ ...service, nodes_module: "A", nodes_function: "n" }] },
   { functions: [{ match: "a/*", read_only: true }] },

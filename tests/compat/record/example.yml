@@ -9,7 +9,7 @@ node:
   cookie_file: /etc/beamgate/cookie
 
 listen:
-  # Use "::" to accept clients from other machines. Set up auth below before you do.
+  # Use "::" to accept clients from other machines. Change auth below before you do.
   address: 127.0.0.1
   port: 4000
   # Turn this off if a response can hold both a secret and text that an attacker chooses.
@@ -19,8 +19,8 @@ listen:
 
 sockets:
   - path: /socket
-    # This trusts whatever user a client claims to be. In production, replace it with auth.
-    user_id_param: user_id
+    # This trusts whatever user a client claims to be. In production, replace it with a token.
+    auth: [{type: param, param: user_id}]
     # auth:
     #   - type: phoenix_token
     #     secret: ${SECRET_KEY_BASE}

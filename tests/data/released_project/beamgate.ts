@@ -86,6 +86,8 @@ export interface Functions {
 // For TanStack Query, pass either one to `createQueryAdapter`.
 import type { Channel, Push, Socket } from "phoenix";
 
+// What the client takes from its platform, and small helpers.
+
 // Browsers and Node.js have these, but a project need not have their types.
 interface AbortSignal {
   readonly aborted: boolean;
@@ -94,30 +96,53 @@ interface AbortSignal {
   removeEventListener(type: "abort", listener: () => void): void;
 }
 declare const AbortController: new () => { signal: AbortSignal; abort(): void };
-declare const TextDecoder: new () => { decode(bytes: Uint8Array | undefined, options: { stream: boolean }): string };
 declare const fetch: Fetch;
-declare const structuredClone: ((value: unknown) => unknown) | undefined;
-declare const window: unknown;
-declare const importScripts: unknown;
-declare const XMLHttpRequest: (new () => UploadRequest) | undefined;
 declare function setTimeout(callback: () => void, ms: number): number | object;
 declare function clearTimeout(timer: number | object | undefined): void;
 
-type Signatures<F> = { [Name in keyof F]: { kind: string; args: object; result: unknown } };
-type NamesOf<F extends Signatures<F>, Kind> = {
-  [Name in keyof F]: F[Name]["kind"] extends Kind ? Name : never;
-}[keyof F];
-type NamesWithoutArgs<F extends Signatures<F>, Kind> = NamesOf<F, Kind> &
-  { [Name in keyof F]: Record<never, never> extends F[Name]["args"] ? Name : never }[keyof F];
-type LiveNames<F> = { [Name in keyof F]: F[Name] extends { live: true } ? Name : never }[keyof F];
-type ReadNames<F extends Signatures<F>> = NamesOf<F, "sync" | "async"> &
-  { [Name in keyof F]: F[Name] extends { write: true } ? never : Name }[keyof F];
-type DeclaredKeys<Args> = string extends keyof Args ? never : keyof Args;
-type PagedNames<F extends Signatures<F>> = ReadNames<F> &
-  { [Name in keyof F]: "cursor" extends DeclaredKeys<F[Name]["args"]> ? Name : never }[keyof F];
-type CallKind = "sync" | "async" | "none";
-type Stream<Item> = AsyncGenerator<Awaited<Item>, void, unknown>;
-type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: infer Own } ? Own : Signature["result"];
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null;
+}
+
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** Calls the listener when one of the signals is aborted, or at once if one is. Returns a function that ends this. */
+function onAbort(signals: AbortSignal[], listener: () => void) {
+  signals.forEach((signal) => (signal.aborted ? listener() : signal.addEventListener("abort", listener)));
+  return () => signals.forEach((signal) => signal.removeEventListener("abort", listener));
+}
+
+/** Waits for that long, or until an abort. */
+async function sleep(ms: number, signals: AbortSignal[]) {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let unlisten = () => {};
+  await new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, Math.min(ms, MAX_TIMER_MS));
+    unlisten = onAbort(signals, () => resolve());
+  });
+  clearTimeout(timer);
+  unlisten();
+}
+
+/** Returns how far a time is from now. The clock may have been set back, and nothing should wait for it to catch up. */
+function elapsedMs(since: number) {
+  return Math.abs(Date.now() - since);
+}
+
+interface HttpResponse {
+  readonly ok: boolean;
+  readonly status: number;
+  readonly headers: { get(name: string): string | null };
+  readonly body?: { getReader(): { read(): Promise<{ done: boolean; value?: Uint8Array | undefined }> } } | null;
+  text(): Promise<string>;
+}
+
+type Fetch = (
+  url: string,
+  init: { method: string; headers: Record<string, string>; body: string },
+) => Promise<HttpResponse>;
+
+// CallError, and the messages and issues of a form's fields.
 
 /**
  * What has become of a call that failed:
@@ -159,10 +184,6 @@ export interface FieldIssue {
 
 /** The issues of each wrong field, under the keys of FieldErrors. */
 export type FieldIssues<Args = unknown> = { [Field in keyof FieldErrors<Args>]?: FieldIssue[] };
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null;
-}
 
 /** Has what an upload sends in the place of its file. The keys of these objects are no fields of a form. */
 const fileDescriptions = new WeakSet<object>();
@@ -216,6 +237,15 @@ function fieldIssuesOf(issues: GatewayResponse["issues"], args: object): FieldIs
   const fieldIssues: FieldIssues = {};
   byField.forEach((value, field) => (fieldIssues[field] = value));
   return byField.size > 0 ? fieldIssues : undefined;
+}
+
+/** The check of the arguments speaks to programmers, so a form gets its issues' messages, which are those of Ecto. */
+function withMessagesOf(issues: FieldIssues, errors: FieldErrors): FieldErrors {
+  const messageOf = ({ message, params }: FieldIssue) =>
+    message.replace(/%\{(\w+)\}/g, (_, name: string) => String(params[name]));
+  const better: FieldErrors = {};
+  for (const field of Object.keys(errors)) better[field] = issues[field]?.map(messageOf) ?? errors[field];
+  return better;
 }
 
 interface ErrorFacts {
@@ -279,6 +309,53 @@ export type Failure<Signature> = Omit<CallError, "code" | "details" | "fieldErro
     ? Typed | { code: "canceled"; details?: undefined } | { code: undefined; details?: undefined }
     : unknown);
 
+function errorOfAnswer(
+  answer: Partial<GatewayResponse> & ErrorFacts,
+  request: GatewayRequest,
+  requestId: string,
+) {
+  const message = answer.error ?? "the request failed";
+  const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
+  const retryAfterMs = seconds ? Number(seconds) * 1000 : answer.retryAfterMs;
+  const errors = answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
+  const fieldIssues = fieldIssuesOf(answer.issues, { ...request.args });
+  const isOfCheck = errors && fieldIssues && answer.outcome === "not_run";
+  const fieldErrors = isOfCheck ? withMessagesOf(fieldIssues, errors) : errors;
+  return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors, fieldIssues });
+}
+
+/** Tells whether a stream has ended for a reason that passes. That includes an expiry, as there may be a new token. */
+function isTransient(error: CallError) {
+  const hasNoAnswer = error.code === undefined && error.outcome === "unknown";
+  return error.interrupted || error.canRetry || error.code === "unavailable" || hasNoAnswer;
+}
+
+/** Tells whether a function that is safe to repeat may succeed later, as when its database is back. */
+function mayPass(error: unknown): error is CallError {
+  if (!(error instanceof CallError)) return false;
+  // Without `requests.typed_errors`, only the text tells of a crash.
+  const hasCrashed = error.code ? error.code === "internal" : error.message.startsWith("Internal Server Error");
+  return isTransient(error) || hasCrashed || error.code === "deadline_exceeded" || error.code === "resource_exhausted";
+}
+
+// The types by which a client's methods follow from the generated `Functions`.
+
+type Signatures<F> = { [Name in keyof F]: { kind: string; args: object; result: unknown } };
+type NamesOf<F extends Signatures<F>, Kind> = {
+  [Name in keyof F]: F[Name]["kind"] extends Kind ? Name : never;
+}[keyof F];
+type NamesWithoutArgs<F extends Signatures<F>, Kind> = NamesOf<F, Kind> &
+  { [Name in keyof F]: Record<never, never> extends F[Name]["args"] ? Name : never }[keyof F];
+type LiveNames<F> = { [Name in keyof F]: F[Name] extends { live: true } ? Name : never }[keyof F];
+type ReadNames<F extends Signatures<F>> = NamesOf<F, "sync" | "async"> &
+  { [Name in keyof F]: F[Name] extends { write: true } ? never : Name }[keyof F];
+type DeclaredKeys<Args> = string extends keyof Args ? never : keyof Args;
+type PagedNames<F extends Signatures<F>> = ReadNames<F> &
+  { [Name in keyof F]: "cursor" extends DeclaredKeys<F[Name]["args"]> ? Name : never }[keyof F];
+type CallKind = "sync" | "async" | "none";
+type Stream<Item> = AsyncGenerator<Awaited<Item>, void, unknown>;
+type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: infer Own } ? Own : Signature["result"];
+
 type Attempt<Signature extends { result: unknown }> =
   | { data: Signature["result"]; error?: undefined }
   | { data?: undefined; error: Failure<Signature> };
@@ -289,6 +366,867 @@ interface CommonOptions {
   /** Is called whenever a call or a stream fails as `unauthenticated`, so that the page can ask for a login. */
   onUnauthenticated?: (error: CallError) => void;
 }
+
+export interface CallOptions {
+  /** Withdraws an unsent request, stops a stream or an upload, or ends the wait for an answer. */
+  signal?: AbortSignal | undefined;
+  /** Takes the place of the client's `retries`. */
+  retries?: number | undefined;
+  /** Is called while a `File` or `Blob` is sent. For a small one, or outside a browser, it is called only once. */
+  onProgress?: ((sentBytes: number, totalBytes: number) => void) | undefined;
+}
+
+export interface StreamOptions extends Omit<CallOptions, "onProgress"> {
+  /** Starts the stream again after a lost connection, a deploy or an outage. It must be safe to run twice. */
+  restart?: boolean | undefined;
+  /** Is called each time that the stream's function has returned. The chunks wait for its promise. */
+  onStart?: (() => unknown) | undefined;
+}
+
+export interface LiveOptions {
+  /** Ends the loop with the error `canceled`. */
+  signal?: AbortSignal | undefined;
+  /** Is called at each failure that is tried again. The page's result may be out of date until the next one comes. */
+  onStale?: ((error: CallError) => void) | undefined;
+}
+
+/** Each method may be given the name alone, if the function requires no argument. */
+export interface Client<F extends Signatures<F>> {
+  call<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<F[Name]["result"]>;
+  /** Calls a function. The promise is rejected with a CallError. A `none` function is only acknowledged. */
+  call<Name extends NamesOf<F, CallKind>>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Promise<F[Name]["result"]>;
+
+  attempt<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<Attempt<F[Name]>>;
+  /** Calls a function, and returns its error with a type instead of throwing it. */
+  attempt<Name extends NamesOf<F, CallKind>>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Promise<Attempt<F[Name]>>;
+
+  stream<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<F[Name]["result"]>;
+  /** Yields what a stream's function returns, and then each chunk. Leaving the loop, or `return()`, stops it. */
+  stream<Name extends NamesOf<F, "stream">>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: StreamOptions,
+  ): Stream<F[Name]["result"]>;
+
+  chunks<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<Chunk<F[Name]>>;
+  /** Is like `stream`, but yields only the chunks. */
+  chunks<Name extends NamesOf<F, "stream">>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: StreamOptions,
+  ): Stream<Chunk<F[Name]>>;
+
+  live<Name extends LiveNames<F> & NamesWithoutArgs<F, "sync">>(name: Name): Stream<F[Name]["result"]>;
+  /**
+   * Yields the result of a function with `live:`, and again after each change. It retries after temporary errors,
+   * and throws any other. Leaving the loop, or `return()`, stops it.
+   */
+  live<Name extends LiveNames<F>>(name: Name, args: F[Name]["args"], options?: LiveOptions): Stream<F[Name]["result"]>;
+}
+
+// What calls by a channel and by HTTP have in common.
+
+interface GatewayRequest {
+  service: string;
+  request_type: string;
+  version: string | undefined;
+  args: object;
+  with_start?: boolean;
+  /**
+   * Says that no person has asked for the request, so that it gives way to other requests. The gateway declines an
+   * optional one unless its user is well below all rate limits.
+   */
+  background?: true | "optional";
+}
+
+interface GatewayResponse {
+  request_id: string;
+  success: boolean;
+  result: unknown;
+  error: string | null;
+  code?: string;
+  details?: unknown;
+  issues?: (Omit<FieldIssue, "params"> & { path: string; params?: FieldIssue["params"] })[];
+  outcome?: Outcome;
+  interrupted?: boolean;
+  started?: boolean;
+  async: boolean;
+  has_more: boolean;
+  can_retry: boolean;
+}
+
+const DEFAULT_TIMEOUT_MS = 60_000;
+const FIRST_BACKOFF_MS = 200;
+const MAX_BACKOFF_MS = 10_000;
+
+/** Throws for an integer that JavaScript may have rounded, since as an id it would name another record. */
+function refuseUnsafeIntegers({ args }: GatewayRequest) {
+  let unsafeKey: string | undefined;
+  try {
+    JSON.stringify(args, (key, value: unknown) => {
+      const size = typeof value === "number" ? Math.abs(value) : 0;
+      if (size > Number.MAX_SAFE_INTEGER && size <= 2 ** 64) unsafeKey ??= key;
+      return value;
+    });
+  } catch {
+    return; // The transport tells the page what cannot be encoded.
+  }
+  if (unsafeKey === undefined) return;
+  const message = `the integer at "${unsafeKey}" is too large to be exact in JavaScript; type it as a string`;
+  throw new CallError(message, false, { code: "invalid_argument", outcome: "not_run" });
+}
+
+/** Waits before a retry. The jitter keeps clients that were refused together apart. */
+function backOff(tries: number, error: CallError, signals: AbortSignal[]) {
+  const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
+  return sleep((error.retryAfterMs ?? 0) + backoffMs, signals);
+}
+
+interface StreamMode {
+  /** Ends the stream without an error. */
+  stop: AbortSignal;
+  /** Whether what its function returns is yielded too. */
+  withReturned: boolean;
+  onStart?: () => unknown;
+}
+
+/** Tries a request once, and yields its result or its chunks. */
+type Transport = (request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) => Stream<unknown>;
+
+// Live results, which are fetched again after each notice of a change.
+
+declare const structuredClone: ((value: unknown) => unknown) | undefined;
+
+/** The options of a loop, with one that only the adapter for TanStack Query passes. */
+interface LoopOptions extends LiveOptions {
+  /** Gets a function that reloads the result as a notice does: at the loop's pace, and in the background. */
+  onOpen?: (reload: () => void) => void;
+}
+
+const FIRST_LIVE_PAUSE_MS = 50;
+const MAX_LIVE_PAUSE_MS = 2_000;
+const MAX_LIVE_DOUBLINGS = 8;
+const HURRY_BUDGET = 20;
+const HURRY_REGAIN_MS = 1_000;
+const UNMARKED_RETRY_PAUSE_MS = 30_000;
+
+/**
+ * Keeps a follower's calls apart. Each call doubles the pause, and each MAX_LIVE_PAUSE_MS that passes halves it. So
+ * single changes show at once, while other people's changes never cause more than 40 calls in a minute.
+ */
+class Pace {
+  private doublings = 0;
+  private pauseMs = 0;
+  private lastCallAt = 0;
+  private haste: "none" | "wanted" | "declined" = "none";
+  /** The calls that may still come without a pause. A page that makes a call for each result would otherwise spin. */
+  private budget = HURRY_BUDGET;
+
+  /** Ends the pause before the next call, as far as the budget allows. */
+  hurry() {
+    if (this.haste === "none") this.haste = "wanted";
+  }
+
+  /** The gateway has declined an early call, so the next one waits for the whole pause. */
+  decline() {
+    this.haste = "declined";
+  }
+
+  isEarly() {
+    return elapsedMs(this.lastCallAt) < this.pauseMs;
+  }
+
+  leftMs() {
+    const untilBudgetMs = this.haste === "wanted" ? (1 - this.budget) * HURRY_REGAIN_MS : Infinity;
+    return Math.min(this.pauseMs, untilBudgetMs) - elapsedMs(this.lastCallAt);
+  }
+
+  beginCall() {
+    this.haste = "none";
+  }
+
+  endCall() {
+    const sinceMs = elapsedMs(this.lastCallAt);
+    const jitter = 1 + Math.random() / 4;
+    this.doublings = Math.min(Math.max(this.doublings - sinceMs / MAX_LIVE_PAUSE_MS, 0) + 1, MAX_LIVE_DOUBLINGS);
+    this.pauseMs = Math.min(FIRST_LIVE_PAUSE_MS * 2 ** (this.doublings - 1), MAX_LIVE_PAUSE_MS) * jitter;
+    this.budget = Math.min(this.budget + sinceMs / HURRY_REGAIN_MS, HURRY_BUDGET) - 1;
+    this.lastCallAt = Date.now();
+  }
+}
+
+/** One loop of `live()`, as its follower sees it. */
+class Loop {
+  /** Whether no call has been sent for it yet. */
+  isNew = true;
+  /** Whether it needs a call that has yet to be sent. */
+  isBehind = true;
+  /** Whether the page waits for a result. Otherwise it is still busy with the last one. */
+  isWaiting = false;
+  private unread: { result: unknown } | undefined;
+  private end: "stopped" | { error: unknown } | undefined;
+  private wake = () => {};
+  private readonly onStale: LiveOptions["onStale"];
+
+  constructor(onStale: LiveOptions["onStale"]) {
+    this.onStale = onStale;
+  }
+
+  /** Resolves with the newest unread result, or with undefined after a stop. Calls `onWait` if it has to wait. */
+  async next(onWait: () => void) {
+    while (!this.unread && !this.end) {
+      this.isWaiting = true;
+      onWait();
+      await new Promise<void>((resolve) => (this.wake = resolve));
+    }
+    if (this.end === "stopped") return undefined;
+    if (this.end) throw this.end.error;
+    const { unread } = this;
+    this.unread = undefined;
+    return unread;
+  }
+
+  give(result: unknown) {
+    this.unread = { result };
+    this.isWaiting = false;
+    this.wake();
+  }
+
+  /** Drops an unread result, which the page would take as current. After a reconnect it may even be another user's. */
+  markStale(error: CallError) {
+    this.unread = undefined;
+    this.isBehind = true;
+    try {
+      if (!this.end) this.onStale?.(error);
+    } catch (thrown) {
+      this.finish({ error: thrown });
+    }
+  }
+
+  finish(end: "stopped" | { error: unknown }) {
+    this.end ??= end;
+    this.wake();
+  }
+}
+
+function copyOf(value: unknown): unknown {
+  return typeof structuredClone === "function" ? structuredClone(value) : JSON.parse(JSON.stringify(value ?? null));
+}
+
+/** Serves equal loops. It reads the notices of the function's twin stream, and calls the function after them. */
+class Follower {
+  private readonly loops = new Set<Loop>();
+  private readonly pace = new Pace();
+  private readonly stop = new AbortController();
+  private readonly signals = [this.stop.signal];
+  /** The twin runs from its first notice on. An error says why it is down. */
+  private twin: "starting" | "running" | CallError = "starting";
+  /** Why the last call has failed. */
+  private callError: CallError | undefined;
+  private wake = () => {};
+  private readonly owner: LiveResults;
+  private readonly request: GatewayRequest;
+  private readonly key: string | undefined;
+
+  constructor(owner: LiveResults, request: GatewayRequest, key: string | undefined) {
+    this.owner = owner;
+    this.request = request;
+    this.key = key;
+  }
+
+  /** A new loop does not wait out a backoff that it has not caused, and that may date from another user's login. */
+  canServe(key: string) {
+    return key === this.key && !(this.twin instanceof CallError) && !this.callError;
+  }
+
+  hurry() {
+    this.pace.hurry();
+    this.wake();
+  }
+
+  async *results({ signal, onStale, onOpen }: LoopOptions, stop: AbortSignal) {
+    const loop = new Loop(onStale);
+    const isFirst = this.loops.add(loop).size === 1;
+    const outcome = signal?.aborted ? "not_run" : "unknown";
+    const unlisten = onAbort(signal ? [signal, stop] : [stop], () => {
+      const facts: ErrorFacts = { code: "canceled", outcome, cause: signal?.reason };
+      const error = new CallError("the request was aborted", false, facts);
+      loop.finish(stop.aborted ? "stopped" : { error });
+      this.remove(loop);
+    });
+    onOpen?.(() => this.noteChange());
+    if (isFirst) Promise.all([this.keepTwin(), this.keepCalling()]).catch((error: unknown) => this.fail(error));
+    try {
+      for (;;) {
+        const next = await loop.next(() => this.wake());
+        if (!next) return;
+        yield next.result;
+        // The page takes a result as current, but this one may have been on its way when the twin failed.
+        if (this.twin instanceof CallError) loop.markStale(this.twin);
+      }
+    } finally {
+      unlisten();
+      this.remove(loop);
+    }
+  }
+
+  private noteChange() {
+    this.loops.forEach((loop) => (loop.isBehind = true));
+    this.wake();
+  }
+
+  private remove(loop: Loop) {
+    this.loops.delete(loop);
+    if (this.loops.size > 0) return;
+    this.owner.forget(this);
+    this.stop.abort();
+    this.wake();
+  }
+
+  private fail(error: unknown) {
+    this.loops.forEach((loop) => {
+      loop.finish({ error });
+      this.remove(loop);
+    });
+  }
+
+  private loopsThat(holds: (loop: Loop) => boolean) {
+    return Array.from(this.loops).filter(holds);
+  }
+
+  private hasNewLoop() {
+    return this.loopsThat((loop) => loop.isNew).length > 0;
+  }
+
+  private async keepCalling() {
+    for (let tries = 0; await this.awaitTurn(); ) {
+      try {
+        await this.call();
+        tries = 0;
+      } catch (error) {
+        if (!mayPass(error)) throw error;
+        this.callError = error;
+        this.loops.forEach((loop) => loop.markStale(error));
+        if (!this.hasNewLoop()) await backOff(tries++, error, this.signals);
+      }
+    }
+  }
+
+  /** Waits until a call is due, and then returns true. Returns false after a stop. */
+  private async awaitTurn() {
+    while (!this.stop.signal.aborted) {
+      const isWanted = this.twin === "running" && this.loopsThat((loop) => loop.isWaiting && loop.isBehind).length > 0;
+      const leftMs = this.hasNewLoop() ? 0 : this.pace.leftMs();
+      if (isWanted && leftMs <= 0) return true;
+      const timer = isWanted ? setTimeout(() => this.wake(), leftMs) : undefined;
+      await new Promise<void>((resolve) => (this.wake = resolve));
+      clearTimeout(timer);
+    }
+    return false;
+  }
+
+  private nextRequest(): GatewayRequest {
+    if (this.hasNewLoop()) return this.request;
+    if (this.pace.isEarly()) return { ...this.request, background: "optional" };
+    return this.owner.marked(this.request, this.callError);
+  }
+
+  // A new loop never gets the result of an earlier call, since the notice of a save may come after that save's answer.
+  private async call() {
+    const request = this.nextRequest();
+    const served = this.loopsThat((loop) => loop.isBehind);
+    let countsForPace = served.length === this.loops.size; // A call for late loops alone does not.
+    for (const loop of served) loop.isNew = loop.isBehind = false;
+    if (countsForPace) this.pace.beginCall();
+    try {
+      let last: unknown;
+      for await (const result of this.owner.transport(request, this.signals)) last = result;
+      this.callError = undefined;
+      served
+        .filter((loop) => loop.isWaiting || this.twin === "running")
+        .forEach((loop, index) => loop.give(index === 0 ? last : copyOf(last)));
+    } catch (error) {
+      const isDeclined = request.background === "optional" && error instanceof CallError && error.retryAfterMs;
+      if (!isDeclined) throw error;
+      countsForPace = false;
+      this.pace.decline();
+      for (const loop of served) loop.isBehind = true;
+    } finally {
+      if (countsForPace) this.pace.endCall();
+    }
+  }
+
+  /** Keeps the twin running. It sends a notice once it has subscribed, so a restart misses no change. */
+  private async keepTwin() {
+    const first = { ...this.request, request_type: `${this.request.request_type}:changes` };
+    for (let tries = 0, request: GatewayRequest = first; !this.stop.signal.aborted; tries++) {
+      const triedAt = Date.now();
+      const outage = await this.readNotices(request);
+      this.twin = outage;
+      this.loops.forEach((loop) => loop.markStale(outage));
+      if (Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
+      await backOff(tries, outage, this.signals);
+      request = this.owner.marked(first, outage);
+    }
+  }
+
+  /** Runs the twin once. Returns what has ended it if that is temporary, and else throws it. */
+  private async readNotices(twin: GatewayRequest) {
+    const mode = { stop: this.stop.signal, withReturned: false };
+    try {
+      const notices = this.owner.transport(twin, this.signals, mode);
+      while (!(await notices.next()).done) {
+        this.twin = "running";
+        this.noteChange();
+      }
+      return new CallError("the stream of changes has ended", true, { outcome: "answered", interrupted: true });
+    } catch (error) {
+      if (mayPass(error)) return error;
+      if (error instanceof CallError && error.message.startsWith("unsupported function")) {
+        const { service, request_type } = this.request;
+        error.message = `unsupported function: ${service}/${request_type} is not offered, or its @expose lacks live:`;
+      }
+      throw error;
+    }
+  }
+}
+
+/** The live results of one client. */
+class LiveResults {
+  readonly transport: Transport;
+  private readonly sharesLoops: boolean;
+  private readonly followers = new Set<Follower>();
+  private unmarkedRetryAt = 0;
+
+  constructor(transport: Transport, { sharesLoops }: { sharesLoops: boolean }) {
+    this.transport = transport;
+    this.sharesLoops = sharesLoops;
+  }
+
+  async *follow(request: GatewayRequest, options: LiveOptions, stop: AbortSignal) {
+    const key = this.keyOf(request);
+    const shared = this.find(key);
+    let hasResult = false;
+    try {
+      for await (const result of (shared ?? this.add(request, key)).results(options, stop)) {
+        hasResult = true;
+        yield result;
+      }
+    } catch (error) {
+      // A refusal may answer a request that is older than this loop, such as one from before a login.
+      const mayBeOutdated = shared && !hasResult && error instanceof CallError && !mayPass(error);
+      if (!mayBeOutdated) throw error;
+      yield* (this.find(key) ?? this.add(request, key)).results(options, stop);
+    }
+  }
+
+  /** Is called after each of the page's own successful calls, whose changes should show at once. */
+  hurry() {
+    this.followers.forEach((follower) => follower.hurry());
+  }
+
+  forget(follower: Follower) {
+    this.followers.delete(follower);
+  }
+
+  /**
+   * Returns the request as it is repeated, with the background mark. A user's own calls may fill the marked requests'
+   * part of a rate limit for good, so now and then one that the limit has refused goes without the mark.
+   */
+  marked(request: GatewayRequest, lastError: CallError | undefined): GatewayRequest {
+    const goesUnmarked = lastError?.retryAfterMs && elapsedMs(this.unmarkedRetryAt) >= UNMARKED_RETRY_PAUSE_MS;
+    if (!goesUnmarked) return { ...request, background: true };
+    this.unmarkedRetryAt = Date.now();
+    return request;
+  }
+
+  /** Returns what equal loops have in common, or undefined for a loop that shares nothing. */
+  private keyOf(request: GatewayRequest) {
+    try {
+      return this.sharesLoops ? JSON.stringify(request) : undefined;
+    } catch {
+      return undefined; // The transport tells the page what cannot be encoded.
+    }
+  }
+
+  private find(key: string | undefined) {
+    return key ? Array.from(this.followers).find((follower) => follower.canServe(key)) : undefined;
+  }
+
+  // Other loops rely on the arguments, so the follower gets a copy that the page cannot change.
+  private add(request: GatewayRequest, key: string | undefined) {
+    const follower = new Follower(this, key ? (JSON.parse(key) as GatewayRequest) : request, key);
+    this.followers.add(follower);
+    return follower;
+  }
+}
+
+// Calls that have a file among their arguments.
+
+declare const XMLHttpRequest: (new () => UploadRequest) | undefined;
+declare function btoa(bytes: string): string;
+
+const MAX_UPLOADS = 3;
+const MAX_INLINE_UPLOADS = 8;
+const MAX_INLINE_BYTES = 65_536;
+const BYTES_PER_SPREAD = 8_192; // A function takes only so many arguments.
+
+/** A File or a Blob. */
+interface UploadFile {
+  readonly name?: string;
+  readonly type: string;
+  readonly size: number;
+  arrayBuffer(): Promise<ArrayBuffer>;
+}
+
+interface UploadAnswer {
+  /** It is 0 if the connection has failed. */
+  readonly status: number;
+  readonly responseText: string;
+}
+
+/** The parts of XMLHttpRequest that an upload uses. */
+interface UploadRequest extends UploadAnswer {
+  readonly upload: { onprogress: (event: { loaded: number }) => void };
+  onloadend: () => void;
+  open(method: string, url: string): void;
+  setRequestHeader(name: string, value: string): void;
+  send(body: UploadFile): void;
+  abort(): void;
+}
+
+// With a file's own type, such as JSON, the endpoint's Plug.Parsers might take the body.
+const UPLOAD_TYPE = "application/octet-stream";
+
+function isFile(value: unknown): value is UploadFile {
+  return ["[object File]", "[object Blob]"].includes(Object.prototype.toString.call(value));
+}
+
+/** A browser's `fetch` does not tell the progress of an upload. */
+async function putWithProgress(request: UploadRequest, url: string, file: UploadFile, options: CallOptions) {
+  request.upload.onprogress = ({ loaded }) => loaded < file.size && options.onProgress?.(loaded, file.size);
+  request.open("PUT", url);
+  request.setRequestHeader("content-type", UPLOAD_TYPE);
+  request.send(file);
+  const ended = new Promise<void>((resolve) => (request.onloadend = resolve));
+  const unlisten = onAbort(options.signal ? [options.signal] : [], () => request.abort());
+  await ended;
+  unlisten();
+  return request;
+}
+
+async function putByFetch(url: string, file: UploadFile, { signal }: CallOptions): Promise<UploadAnswer> {
+  const init = { method: "PUT", headers: { "content-type": UPLOAD_TYPE }, body: file as never, signal };
+  try {
+    const response = await fetch(url, init);
+    return { status: response.status, responseText: await response.text() };
+  } catch {
+    return { status: 0, responseText: "" };
+  }
+}
+
+function uploadError(code: string, message: string, cause?: unknown) {
+  return new CallError(message, code === "unavailable", { code, outcome: "not_run", cause });
+}
+
+/** The errors of uploads whose server has gone, as in a deploy. Another one may take the file. */
+const lostUploads = new WeakSet<object>();
+
+function lostUploadError(message: string) {
+  const error = uploadError("unavailable", message);
+  lostUploads.add(error);
+  return error;
+}
+
+/** Sends the file's bytes, and resolves with their receipt. */
+async function putFile(url: string, file: UploadFile, options: CallOptions) {
+  const { status, responseText } =
+    typeof XMLHttpRequest === "undefined"
+      ? await putByFetch(url, file, options)
+      : await putWithProgress(new XMLHttpRequest(), url, file, options);
+  const origin = url.split("/", 3).join("/");
+  const failed = `the upload has failed with the status ${status}`;
+  if (options.signal?.aborted) throw uploadError("canceled", "the request was aborted", options.signal.reason);
+  if (status === 0) throw lostUploadError(`the upload's connection to ${origin} has failed`);
+  if (status === 404) throw uploadError("unimplemented", "the endpoint lacks `plug Beamgate.Files`");
+  if (status === 413) throw uploadError("invalid_argument", "the file is too large for a proxy on its way");
+  if (status === 502 || status === 503) throw lostUploadError(failed);
+  if (status !== 200) throw uploadError("unavailable", failed);
+  options.onProgress?.(file.size, file.size);
+  return responseText;
+}
+
+async function base64Of(file: UploadFile) {
+  const read = await file.arrayBuffer().catch((cause: unknown) => {
+    throw uploadError("unavailable", `the file cannot be read: ${String(cause)}`, cause);
+  });
+  const bytes = new Uint8Array(read);
+  let text = "";
+  for (let at = 0; at < bytes.length; at += BYTES_PER_SPREAD)
+    text += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + BYTES_PER_SPREAD));
+  return btoa(text);
+}
+
+/** Tells whether the file's bytes may be why a call was refused, as by a node of 2.0.0 or a limit on requests. */
+function mayRefuseData(error: unknown, key: string) {
+  if (!(error instanceof CallError) || error.outcome !== "not_run" || error.canRetry) return false;
+  if (error.code !== "invalid_argument" && error.code !== undefined) return false;
+  return !isObject(error.details) || key in error.details;
+}
+
+/** Returns the URL at which an error asks for a file's bytes, and who may send them. Throws any other error. */
+function uploadGrantOf(error: unknown) {
+  const isAsked = error instanceof CallError && error.code === "failed_precondition" && error.outcome === "not_run";
+  const details: Record<string, unknown> = isAsked && isObject(error.details) ? error.details : {};
+  const { upload_url: url, uploader } = details;
+  if (typeof url !== "string") throw error;
+  return { url, uploader };
+}
+
+/** Returns a copy of the arguments as they are sent. A form that changes must not send its file to another record. */
+function snapshotOf(args: object) {
+  try {
+    return JSON.parse(JSON.stringify(args)) as object;
+  } catch (error) {
+    throw new CallError(`the request cannot be encoded: ${String(error)}`, false, { outcome: "not_run" });
+  }
+}
+
+/** One call that has a file. */
+class Upload {
+  private readonly others: object;
+  private readonly key: string;
+  private readonly file: UploadFile;
+  private readonly call: (args: object) => unknown;
+  readonly options: CallOptions;
+
+  constructor(args: object, key: string, file: UploadFile, options: CallOptions, call: (args: object) => unknown) {
+    this.others = snapshotOf({ ...args, [key]: null });
+    this.key = key;
+    this.file = file;
+    this.options = options;
+    this.call = call;
+  }
+
+  isSmall() {
+    return this.file.size <= MAX_INLINE_BYTES;
+  }
+
+  /** Calls with the bytes. Resolves with undefined if the upload has to go by a PUT instead. */
+  async inOneCall() {
+    const data = await base64Of(this.file);
+    this.options.onProgress?.(this.file.size, this.file.size);
+    try {
+      return { result: await this.callWith({ data }) };
+    } catch (error) {
+      if (mayRefuseData(error, this.key)) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Calls with the file's description. If the call is admitted, sends the bytes, and calls again with the receipt.
+   * It starts once more if the bytes are lost. `checkUser` throws if the socket has got another user meanwhile.
+   */
+  async byPut(checkUser: (uploader: unknown) => void) {
+    let first: { uploader: unknown } | undefined;
+    const sendAndCall = async (asked: unknown) => {
+      const { url, uploader } = uploadGrantOf(asked);
+      checkUser(uploader);
+      first ??= { uploader };
+      if (uploader !== first.uploader) throw uploadError("unavailable", "the user has changed during the upload");
+      const receipt = await putFile(url, this.file, this.options);
+      return this.callWith({ receipt }).catch((error: unknown) => {
+        uploadGrantOf(error);
+        throw lostUploadError("the uploaded file is gone");
+      });
+    };
+    const start = () => this.callWith({}).catch(sendAndCall);
+    try {
+      return await start();
+    } catch (error) {
+      if (isObject(error) && lostUploads.has(error)) return start();
+      throw error;
+    }
+  }
+
+  // A form names a Blob in the same way.
+  private async callWith(more: { data?: string; receipt?: string }) {
+    const { name = "blob", type, size } = this.file;
+    const description = { name, type, size, ...more };
+    fileDescriptions.add(description);
+    return this.call({ ...this.others, [this.key]: description });
+  }
+}
+
+/**
+ * Runs the uploads of one client. Only a few PUTs run at once, since a node holds eight files for a user, and a URL
+ * could expire in the browser's own queue. A crowd of small files waits there too, so that it holds up no other call.
+ */
+class Uploads {
+  private inline = 0;
+  private running = 0;
+  private readonly waiting = new Set<() => void>();
+  /** Names the user of the last upload that began at once. Those that wait behind it must have that user too. */
+  private queue: { uploader?: unknown } = {};
+
+  async run(upload: Upload) {
+    if (!upload.isSmall() || this.inline >= MAX_INLINE_UPLOADS) return this.runInTurn(upload);
+    this.inline++;
+    const answer = await upload.inOneCall().finally(() => this.inline--);
+    return answer ? answer.result : this.runInTurn(upload);
+  }
+
+  private async runInTurn(upload: Upload) {
+    const { signal } = upload.options;
+    const mustWait = this.running >= MAX_UPLOADS;
+    if (!mustWait) this.queue = {};
+    const { queue } = this;
+    while (this.running >= MAX_UPLOADS && !signal?.aborted) await this.awaitEnd(signal);
+    this.running++;
+    try {
+      return await upload.byPut((uploader) => {
+        queue.uploader ??= uploader;
+        if (mustWait && uploader !== queue.uploader)
+          throw uploadError("unavailable", "the user has changed while the upload waited");
+      });
+    } finally {
+      this.running--;
+      this.waiting.forEach((wake) => wake());
+      this.waiting.clear();
+    }
+  }
+
+  /** Waits until an upload has ended, or until an abort. */
+  private async awaitEnd(signal: AbortSignal | undefined) {
+    let unlisten = () => {};
+    await new Promise<void>((wake) => {
+      this.waiting.add(wake);
+      unlisten = onAbort(signal ? [signal] : [], () => wake());
+    });
+    unlisten();
+  }
+}
+
+// The methods of a client, on either transport.
+
+type Stop = InstanceType<typeof AbortController>;
+
+/** Starts a generator whose `return()` aborts the signal. Its own would wait for the next value. */
+function stoppable(start: (stop: Stop) => Stream<unknown>) {
+  const stop = new AbortController();
+  const values = start(stop);
+  const finish = values.return.bind(values);
+  values.return = (value) => {
+    stop.abort();
+    return finish(value);
+  };
+  return values;
+}
+
+function requestOf(name: PropertyKey, args: object): GatewayRequest {
+  const [service = "", request_type = "", version] = String(name).split(/[/@]/).map(decodeURIComponent);
+  return { service, request_type, version, args };
+}
+
+function clientOf<F extends Signatures<F>>(
+  transport: Transport,
+  options: CommonOptions,
+  liveResults: LiveResults,
+) {
+  const uploads = new Uploads();
+
+  async function* results(name: PropertyKey, args: object, callOptions: StreamOptions, stream?: StreamMode) {
+    const request = requestOf(name, args);
+    const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
+    const retries = callOptions.retries ?? options.retries ?? 0;
+    let hasStarted = false;
+    let completedStarts = 0;
+    async function onStart() {
+      hasStarted = true;
+      await callOptions.onStart?.();
+      completedStarts++;
+    }
+    const mode = stream && (callOptions.onStart || callOptions.restart) ? { ...stream, onStart } : stream;
+    for (let tries = 0; ; tries++) {
+      const triedAt = Date.now();
+      const earlierStarts = completedStarts;
+      try {
+        return yield* transport(request, signals, mode);
+      } catch (error) {
+        if (stream?.stop.aborted) return;
+        if (!(error instanceof CallError)) throw error;
+        // After a start, the error may be that of a call in onStart.
+        const isSafeToRepeat = error.outcome === "not_run" && !hasStarted;
+        const mayRetry = isSafeToRepeat && error.canRetry && tries < retries;
+        // A start that has worked before may crash for a while, as when the database is away.
+        const hasRestartCrashed = error.code === "internal" && earlierStarts > 0 && completedStarts === earlierStarts;
+        const mayRestart = stream && callOptions.restart && (isTransient(error) || hasRestartCrashed);
+        if (!mayRetry && !mayRestart) {
+          if (error.code === "unauthenticated") options.onUnauthenticated?.(error);
+          throw error;
+        }
+        if (mayRestart && Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
+        await backOff(tries, error, signals);
+      }
+    }
+  }
+
+  async function lastResult(name: PropertyKey, args: object, callOptions: CallOptions) {
+    let last: unknown;
+    for await (const result of results(name, args, callOptions)) last = result;
+    liveResults.hurry();
+    return last;
+  }
+
+  async function call(name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
+    const send = (sent: object) => lastResult(name, sent, callOptions);
+    const [key, file] = Object.entries({ ...args }).find(([, value]) => isFile(value)) ?? [];
+    return key && isFile(file) ? uploads.run(new Upload(args, key, file, callOptions, send)) : send(args);
+  }
+
+  async function resultOrError(name: PropertyKey, args?: object, callOptions?: CallOptions) {
+    try {
+      return { data: await call(name, args, callOptions) };
+    } catch (error) {
+      if (error instanceof CallError) return { error };
+      throw error; // A router may redirect by throwing in onUnauthenticated.
+    }
+  }
+
+  function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: StreamOptions = {}) {
+    return stoppable((stop) => results(name, args, callOptions, { stop: stop.signal, withReturned }));
+  }
+
+  function follow(name: PropertyKey, args: object = {}, liveOptions: LiveOptions = {}) {
+    return stoppable(async function* (stop) {
+      try {
+        yield* liveResults.follow(requestOf(name, args), liveOptions, stop.signal);
+      } catch (error) {
+        if (error instanceof CallError && error.code === "unauthenticated") options.onUnauthenticated?.(error);
+        throw error;
+      }
+    });
+  }
+
+  return {
+    call,
+    attempt: resultOrError,
+    stream: openStream.bind(undefined, true),
+    chunks: openStream.bind(undefined, false),
+    live: follow,
+  } as Client<F>;
+}
+
+// Calls by a channel of phoenix.js.
 
 export interface ClientOptions extends CommonOptions {
   /** The channel's `event` in the gateway's configuration. */
@@ -308,69 +1246,6 @@ export interface ClientOptions extends CommonOptions {
   token?: () => string | Promise<string>;
 }
 
-export interface CallOptions {
-  /** Withdraws an unsent request, stops a stream or an upload, or ends the wait for an answer. */
-  signal?: AbortSignal | undefined;
-  /** Takes the place of the client's `retries`. */
-  retries?: number | undefined;
-  /** Is called while a `File` among the arguments is sent. Outside a browser, it is called only at the end. */
-  onProgress?: ((sentBytes: number, totalBytes: number) => void) | undefined;
-}
-
-export interface StreamOptions extends Omit<CallOptions, "onProgress"> {
-  /** Starts the stream again after a lost connection, a deploy or an outage. It must be safe to run twice. */
-  restart?: boolean | undefined;
-  /** Is called each time that the stream's function has returned. The chunks wait for its promise. */
-  onStart?: (() => unknown) | undefined;
-}
-
-export interface LiveOptions {
-  /** Ends the loop with the error `canceled`. */
-  signal?: AbortSignal | undefined;
-  /** Is called at each failure that is tried again. The page's result may be out of date until the next one comes. */
-  onStale?: ((error: CallError) => void) | undefined;
-}
-
-/** The options of a loop, with one that only the adapter for TanStack Query passes. */
-interface LoopOptions extends LiveOptions {
-  /** Gets a function that reloads the result as a notice does: at the loop's pace, and in the background. */
-  onOpen?: (reload: () => void) => void;
-}
-
-interface GatewayRequest {
-  service: string;
-  request_type: string;
-  version: string | undefined;
-  args: object;
-  with_start?: boolean;
-  /**
-   * Says that no person has asked for the request, so that it gives way to other requests. The gateway declines an
-   * optional one unless its user is well below all rate limits.
-   */
-  background?: true | "optional";
-}
-
-/** What the gateway sends when a stream's function has returned. */
-interface StreamStart {
-  value_follows: boolean;
-}
-
-interface GatewayResponse {
-  request_id: string;
-  success: boolean;
-  result: unknown;
-  error: string | null;
-  code?: string;
-  details?: unknown;
-  issues?: (Omit<FieldIssue, "params"> & { path: string; params?: FieldIssue["params"] })[];
-  outcome?: Outcome;
-  interrupted?: boolean;
-  started?: boolean;
-  async: boolean;
-  has_more: boolean;
-  can_retry: boolean;
-}
-
 // phoenix.js has these members, but @types/phoenix does not declare them.
 type PhoenixPush = Push & { ref: string; cancelTimeout(): void; cancelRefEvent(): void };
 type PhoenixChannel = Channel & {
@@ -382,23 +1257,6 @@ type PhoenixChannel = Channel & {
 };
 type PhoenixMessage = { topic: string; event: string; payload: unknown; ref: string | null; join_ref?: string | null };
 
-const DEFAULT_TIMEOUT_MS = 60_000;
-const MAX_SILENCE_MS = 45_000; // A quiet stream by HTTP gets a comment every 15 s.
-const FIRST_BACKOFF_MS = 200;
-const MAX_BACKOFF_MS = 10_000;
-const FIRST_LIVE_PAUSE_MS = 50;
-const MAX_LIVE_PAUSE_MS = 2_000;
-const MAX_LIVE_DOUBLINGS = 8;
-const HURRY_BUDGET = 20;
-const HURRY_REGAIN_MS = 1_000;
-const UNMARKED_RETRY_PAUSE_MS = 30_000;
-const MIN_RENEWAL_PAUSE_MS = 100;
-const TOKEN_FETCH_PAUSE_MS = 2_000;
-const FAILED_CONNECTS_PER_FETCH = 5;
-const MAX_UPLOADS = 3;
-const DEFAULT_QUERY_RETRIES = 3; // as in TanStack Query
-const MAX_TIMER_MS = 2 ** 31 - 1;
-
 /** Tells whether a string in the value was cut inside a character. The gateway would close the socket for it. */
 function hasLoneSurrogate(value: object) {
   try {
@@ -406,33 +1264,6 @@ function hasLoneSurrogate(value: object) {
   } catch {
     return false; // The socket's own encoder decides.
   }
-}
-
-/** Throws for an integer that JavaScript may have rounded, since as an id it would name another record. */
-function refuseUnsafeIntegers({ args }: GatewayRequest) {
-  let unsafeKey: string | undefined;
-  try {
-    JSON.stringify(args, (key, value: unknown) => {
-      const size = typeof value === "number" ? Math.abs(value) : 0;
-      if (size > Number.MAX_SAFE_INTEGER && size <= 2 ** 64) unsafeKey ??= key;
-      return value;
-    });
-  } catch {
-    return; // The transport tells the page what cannot be encoded.
-  }
-  if (unsafeKey === undefined) return;
-  const message = `the integer at "${unsafeKey}" is too large to be exact in JavaScript; type it as a string`;
-  throw new CallError(message, false, { code: "invalid_argument", outcome: "not_run" });
-}
-
-function errorOfAnswer(answer: Partial<GatewayResponse> & ErrorFacts, request: GatewayRequest, requestId: string) {
-  const message = answer.error ?? "the request failed";
-  const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
-  const retryAfterMs = seconds ? Number(seconds) * 1000 : answer.retryAfterMs;
-  const fieldErrors =
-    answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
-  const fieldIssues = fieldIssuesOf(answer.issues, { ...request.args });
-  return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors, fieldIssues });
 }
 
 /** A queue whose `shift()` takes constant time on average. That of a long array moves all its items. */
@@ -798,6 +1629,48 @@ class Dispatcher {
   }
 }
 
+/** Returns a client that calls by a channel of phoenix.js, which the caller joins. */
+export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
+  const dispatcher = new Dispatcher(channel, options);
+  if (options.token) shareRenewal(dispatcher, options.token);
+
+  async function* byChannel(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
+    refuseUnsafeIntegers(request);
+    const exchange = dispatcher.add(stream?.onStart ? { ...request, with_start: true } : request, stream !== undefined);
+    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
+    try {
+      dispatcher.flush();
+      let response = await exchange.next();
+      const isAcknowledgement = response?.async;
+      if (isAcknowledgement) response = await exchange.next();
+      if (response?.started) {
+        await stream?.onStart?.();
+        response = await exchange.next();
+      }
+      for (let isFirst = true; response; isFirst = false, response = await exchange.next()) {
+        const { result, has_more } = response;
+        const isEmptyEnd = stream && !has_more && result === null;
+        if (isEmptyEnd) continue;
+        // What a stream's function returns comes first, if at all, inside a response of its own.
+        const inner = result as GatewayResponse | null;
+        if (!stream || !isFirst || inner?.request_id !== exchange.id) yield result;
+        else if (stream.withReturned) yield inner.result;
+      }
+    } finally {
+      unlisten();
+      exchange.abort();
+    }
+  }
+
+  return clientOf<F>(byChannel, options, new LiveResults(byChannel, { sharesLoops: true }));
+}
+
+// Renews the token of an open socket.
+
+const MIN_RENEWAL_PAUSE_MS = 100;
+const TOKEN_FETCH_PAUSE_MS = 2_000;
+const FAILED_CONNECTS_PER_FETCH = 5;
+
 type TokenSource = NonNullable<ClientOptions["token"]>;
 
 /** The clients of a socket share its renewal, and the newest gives the tokens. */
@@ -885,749 +1758,16 @@ function keepTokenFresh(socket: Socket, renewal: Renewal) {
   channel.join().receive("ok", onTimeLeft).receive("error", onJoinRefused);
 }
 
-/** Calls the listener when one of the signals is aborted, or at once if one is. Returns a function that ends this. */
-function onAbort(signals: AbortSignal[], listener: () => void) {
-  signals.forEach((signal) => (signal.aborted ? listener() : signal.addEventListener("abort", listener)));
-  return () => signals.forEach((signal) => signal.removeEventListener("abort", listener));
+// Calls by HTTP.
+
+declare const TextDecoder: new () => { decode(bytes: Uint8Array | undefined, options: { stream: boolean }): string };
+
+/** What the gateway sends when a stream's function has returned. */
+interface StreamStart {
+  value_follows: boolean;
 }
 
-/** Waits for that long, or until an abort. */
-async function sleep(ms: number, signals: AbortSignal[]) {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let unlisten = () => {};
-  await new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, Math.min(ms, MAX_TIMER_MS));
-    unlisten = onAbort(signals, () => resolve());
-  });
-  clearTimeout(timer);
-  unlisten();
-}
-
-/** Waits before a retry. The jitter keeps clients that were refused together apart. */
-function backOff(tries: number, error: CallError, signals: AbortSignal[]) {
-  const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
-  return sleep((error.retryAfterMs ?? 0) + backoffMs, signals);
-}
-
-interface StreamMode {
-  /** Ends the stream without an error. */
-  stop: AbortSignal;
-  /** Whether what its function returns is yielded too. */
-  withReturned: boolean;
-  onStart?: () => unknown;
-}
-
-/** Tries a request once, and yields its result or its chunks. */
-type Transport = (request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) => Stream<unknown>;
-
-/** Each method may be given the name alone, if the function requires no argument. */
-export interface Client<F extends Signatures<F>> {
-  call<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<F[Name]["result"]>;
-  /** Calls a function. The promise is rejected with a CallError. A `none` function is only acknowledged. */
-  call<Name extends NamesOf<F, CallKind>>(
-    name: Name,
-    args: F[Name]["args"],
-    options?: CallOptions,
-  ): Promise<F[Name]["result"]>;
-
-  attempt<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<Attempt<F[Name]>>;
-  /** Calls a function, and returns its error with a type instead of throwing it. */
-  attempt<Name extends NamesOf<F, CallKind>>(
-    name: Name,
-    args: F[Name]["args"],
-    options?: CallOptions,
-  ): Promise<Attempt<F[Name]>>;
-
-  stream<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<F[Name]["result"]>;
-  /** Yields what a stream's function returns, and then each chunk. Leaving the loop, or `return()`, stops it. */
-  stream<Name extends NamesOf<F, "stream">>(
-    name: Name,
-    args: F[Name]["args"],
-    options?: StreamOptions,
-  ): Stream<F[Name]["result"]>;
-
-  chunks<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<Chunk<F[Name]>>;
-  /** Is like `stream`, but yields only the chunks. */
-  chunks<Name extends NamesOf<F, "stream">>(
-    name: Name,
-    args: F[Name]["args"],
-    options?: StreamOptions,
-  ): Stream<Chunk<F[Name]>>;
-
-  live<Name extends LiveNames<F> & NamesWithoutArgs<F, "sync">>(name: Name): Stream<F[Name]["result"]>;
-  /**
-   * Yields the result of a function with `live:`, and again after each change. It retries after temporary errors,
-   * and throws any other. Leaving the loop, or `return()`, stops it.
-   */
-  live<Name extends LiveNames<F>>(name: Name, args: F[Name]["args"], options?: LiveOptions): Stream<F[Name]["result"]>;
-}
-
-/** Tells whether a stream has ended for a reason that passes. That includes an expiry, as there may be a new token. */
-function isTransient(error: CallError) {
-  const hasNoAnswer = error.code === undefined && error.outcome === "unknown";
-  return error.interrupted || error.canRetry || error.code === "unavailable" || hasNoAnswer;
-}
-
-/** Tells whether a function that is safe to repeat may succeed later, as when its database is back. */
-function mayPass(error: unknown): error is CallError {
-  if (!(error instanceof CallError)) return false;
-  // Without `requests.typed_errors`, only the text tells of a crash.
-  const hasCrashed = error.code ? error.code === "internal" : error.message.startsWith("Internal Server Error");
-  return isTransient(error) || hasCrashed || error.code === "deadline_exceeded" || error.code === "resource_exhausted";
-}
-
-/** Returns how far a time is from now. The clock may have been set back, and nothing should wait for it to catch up. */
-function elapsedMs(since: number) {
-  return Math.abs(Date.now() - since);
-}
-
-/**
- * Keeps a follower's calls apart. Each call doubles the pause, and each MAX_LIVE_PAUSE_MS that passes halves it. So
- * single changes show at once, while other people's changes never cause more than 40 calls in a minute.
- */
-class Pace {
-  private doublings = 0;
-  private pauseMs = 0;
-  private lastCallAt = 0;
-  private haste: "none" | "wanted" | "declined" = "none";
-  /** The calls that may still come without a pause. A page that makes a call for each result would otherwise spin. */
-  private budget = HURRY_BUDGET;
-
-  /** Ends the pause before the next call, as far as the budget allows. */
-  hurry() {
-    if (this.haste === "none") this.haste = "wanted";
-  }
-
-  /** The gateway has declined an early call, so the next one waits for the whole pause. */
-  decline() {
-    this.haste = "declined";
-  }
-
-  isEarly() {
-    return elapsedMs(this.lastCallAt) < this.pauseMs;
-  }
-
-  leftMs() {
-    const untilBudgetMs = this.haste === "wanted" ? (1 - this.budget) * HURRY_REGAIN_MS : Infinity;
-    return Math.min(this.pauseMs, untilBudgetMs) - elapsedMs(this.lastCallAt);
-  }
-
-  beginCall() {
-    this.haste = "none";
-  }
-
-  endCall() {
-    const sinceMs = elapsedMs(this.lastCallAt);
-    const jitter = 1 + Math.random() / 4;
-    this.doublings = Math.min(Math.max(this.doublings - sinceMs / MAX_LIVE_PAUSE_MS, 0) + 1, MAX_LIVE_DOUBLINGS);
-    this.pauseMs = Math.min(FIRST_LIVE_PAUSE_MS * 2 ** (this.doublings - 1), MAX_LIVE_PAUSE_MS) * jitter;
-    this.budget = Math.min(this.budget + sinceMs / HURRY_REGAIN_MS, HURRY_BUDGET) - 1;
-    this.lastCallAt = Date.now();
-  }
-}
-
-/** One loop of `live()`, as its follower sees it. */
-class Loop {
-  /** Whether no call has been sent for it yet. */
-  isNew = true;
-  /** Whether it needs a call that has yet to be sent. */
-  isBehind = true;
-  /** Whether the page waits for a result. Otherwise it is still busy with the last one. */
-  isWaiting = false;
-  private unread: { result: unknown } | undefined;
-  private end: "stopped" | { error: unknown } | undefined;
-  private wake = () => {};
-  private readonly onStale: LiveOptions["onStale"];
-
-  constructor(onStale: LiveOptions["onStale"]) {
-    this.onStale = onStale;
-  }
-
-  /** Resolves with the newest unread result, or with undefined after a stop. Calls `onWait` if it has to wait. */
-  async next(onWait: () => void) {
-    while (!this.unread && !this.end) {
-      this.isWaiting = true;
-      onWait();
-      await new Promise<void>((resolve) => (this.wake = resolve));
-    }
-    if (this.end === "stopped") return undefined;
-    if (this.end) throw this.end.error;
-    const { unread } = this;
-    this.unread = undefined;
-    return unread;
-  }
-
-  give(result: unknown) {
-    this.unread = { result };
-    this.isWaiting = false;
-    this.wake();
-  }
-
-  /** Drops an unread result, which the page would take as current. After a reconnect it may even be another user's. */
-  markStale(error: CallError) {
-    this.unread = undefined;
-    this.isBehind = true;
-    try {
-      if (!this.end) this.onStale?.(error);
-    } catch (thrown) {
-      this.finish({ error: thrown });
-    }
-  }
-
-  finish(end: "stopped" | { error: unknown }) {
-    this.end ??= end;
-    this.wake();
-  }
-}
-
-function copyOf(value: unknown): unknown {
-  return typeof structuredClone === "function" ? structuredClone(value) : JSON.parse(JSON.stringify(value ?? null));
-}
-
-/** Serves equal loops. It reads the notices of the function's twin stream, and calls the function after them. */
-class Follower {
-  private readonly loops = new Set<Loop>();
-  private readonly pace = new Pace();
-  private readonly stop = new AbortController();
-  private readonly signals = [this.stop.signal];
-  /** The twin runs from its first notice on. An error says why it is down. */
-  private twin: "starting" | "running" | CallError = "starting";
-  /** Why the last call has failed. */
-  private callError: CallError | undefined;
-  private wake = () => {};
-  private readonly owner: LiveResults;
-  private readonly request: GatewayRequest;
-  private readonly key: string | undefined;
-
-  constructor(owner: LiveResults, request: GatewayRequest, key: string | undefined) {
-    this.owner = owner;
-    this.request = request;
-    this.key = key;
-  }
-
-  /** A new loop does not wait out a backoff that it has not caused, and that may date from another user's login. */
-  canServe(key: string) {
-    return key === this.key && !(this.twin instanceof CallError) && !this.callError;
-  }
-
-  hurry() {
-    this.pace.hurry();
-    this.wake();
-  }
-
-  async *results({ signal, onStale, onOpen }: LoopOptions, stop: AbortSignal) {
-    const loop = new Loop(onStale);
-    const isFirst = this.loops.add(loop).size === 1;
-    const outcome = signal?.aborted ? "not_run" : "unknown";
-    const unlisten = onAbort(signal ? [signal, stop] : [stop], () => {
-      const facts: ErrorFacts = { code: "canceled", outcome, cause: signal?.reason };
-      const error = new CallError("the request was aborted", false, facts);
-      loop.finish(stop.aborted ? "stopped" : { error });
-      this.remove(loop);
-    });
-    onOpen?.(() => this.noteChange());
-    if (isFirst) Promise.all([this.keepTwin(), this.keepCalling()]).catch((error: unknown) => this.fail(error));
-    try {
-      for (;;) {
-        const next = await loop.next(() => this.wake());
-        if (!next) return;
-        yield next.result;
-        // The page takes a result as current, but this one may have been on its way when the twin failed.
-        if (this.twin instanceof CallError) loop.markStale(this.twin);
-      }
-    } finally {
-      unlisten();
-      this.remove(loop);
-    }
-  }
-
-  private noteChange() {
-    this.loops.forEach((loop) => (loop.isBehind = true));
-    this.wake();
-  }
-
-  private remove(loop: Loop) {
-    this.loops.delete(loop);
-    if (this.loops.size > 0) return;
-    this.owner.forget(this);
-    this.stop.abort();
-    this.wake();
-  }
-
-  private fail(error: unknown) {
-    this.loops.forEach((loop) => {
-      loop.finish({ error });
-      this.remove(loop);
-    });
-  }
-
-  private loopsThat(holds: (loop: Loop) => boolean) {
-    return Array.from(this.loops).filter(holds);
-  }
-
-  private hasNewLoop() {
-    return this.loopsThat((loop) => loop.isNew).length > 0;
-  }
-
-  private async keepCalling() {
-    for (let tries = 0; await this.awaitTurn(); ) {
-      try {
-        await this.call();
-        tries = 0;
-      } catch (error) {
-        if (!mayPass(error)) throw error;
-        this.callError = error;
-        this.loops.forEach((loop) => loop.markStale(error));
-        if (!this.hasNewLoop()) await backOff(tries++, error, this.signals);
-      }
-    }
-  }
-
-  /** Waits until a call is due, and then returns true. Returns false after a stop. */
-  private async awaitTurn() {
-    while (!this.stop.signal.aborted) {
-      const isWanted = this.twin === "running" && this.loopsThat((loop) => loop.isWaiting && loop.isBehind).length > 0;
-      const leftMs = this.hasNewLoop() ? 0 : this.pace.leftMs();
-      if (isWanted && leftMs <= 0) return true;
-      const timer = isWanted ? setTimeout(() => this.wake(), leftMs) : undefined;
-      await new Promise<void>((resolve) => (this.wake = resolve));
-      clearTimeout(timer);
-    }
-    return false;
-  }
-
-  private nextRequest(): GatewayRequest {
-    if (this.hasNewLoop()) return this.request;
-    if (this.pace.isEarly()) return { ...this.request, background: "optional" };
-    return this.owner.marked(this.request, this.callError);
-  }
-
-  // A new loop never gets the result of an earlier call, since the notice of a save may come after that save's answer.
-  private async call() {
-    const request = this.nextRequest();
-    const served = this.loopsThat((loop) => loop.isBehind);
-    let countsForPace = served.length === this.loops.size; // A call for late loops alone does not.
-    for (const loop of served) loop.isNew = loop.isBehind = false;
-    if (countsForPace) this.pace.beginCall();
-    try {
-      let last: unknown;
-      for await (const result of this.owner.transport(request, this.signals)) last = result;
-      this.callError = undefined;
-      served
-        .filter((loop) => loop.isWaiting || this.twin === "running")
-        .forEach((loop, index) => loop.give(index === 0 ? last : copyOf(last)));
-    } catch (error) {
-      const isDeclined = request.background === "optional" && error instanceof CallError && error.retryAfterMs;
-      if (!isDeclined) throw error;
-      countsForPace = false;
-      this.pace.decline();
-      for (const loop of served) loop.isBehind = true;
-    } finally {
-      if (countsForPace) this.pace.endCall();
-    }
-  }
-
-  /** Keeps the twin running. It sends a notice once it has subscribed, so a restart misses no change. */
-  private async keepTwin() {
-    const first = { ...this.request, request_type: `${this.request.request_type}:changes` };
-    for (let tries = 0, request: GatewayRequest = first; !this.stop.signal.aborted; tries++) {
-      const triedAt = Date.now();
-      const outage = await this.readNotices(request);
-      this.twin = outage;
-      this.loops.forEach((loop) => loop.markStale(outage));
-      if (Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
-      await backOff(tries, outage, this.signals);
-      request = this.owner.marked(first, outage);
-    }
-  }
-
-  /** Runs the twin once. Returns what has ended it if that is temporary, and else throws it. */
-  private async readNotices(twin: GatewayRequest) {
-    const mode = { stop: this.stop.signal, withReturned: false };
-    try {
-      const notices = this.owner.transport(twin, this.signals, mode);
-      while (!(await notices.next()).done) {
-        this.twin = "running";
-        this.noteChange();
-      }
-      return new CallError("the stream of changes has ended", true, { outcome: "answered", interrupted: true });
-    } catch (error) {
-      if (mayPass(error)) return error;
-      if (error instanceof CallError && error.message.startsWith("unsupported function")) {
-        const { service, request_type } = this.request;
-        error.message = `unsupported function: ${service}/${request_type} is not offered, or its @expose lacks live:`;
-      }
-      throw error;
-    }
-  }
-}
-
-/** The live results of one client. */
-class LiveResults {
-  readonly transport: Transport;
-  private readonly sharesLoops: boolean;
-  private readonly followers = new Set<Follower>();
-  private unmarkedRetryAt = 0;
-
-  constructor(transport: Transport, { sharesLoops }: { sharesLoops: boolean }) {
-    this.transport = transport;
-    this.sharesLoops = sharesLoops;
-  }
-
-  async *follow(request: GatewayRequest, options: LiveOptions, stop: AbortSignal) {
-    const key = this.keyOf(request);
-    const shared = this.find(key);
-    let hasResult = false;
-    try {
-      for await (const result of (shared ?? this.add(request, key)).results(options, stop)) {
-        hasResult = true;
-        yield result;
-      }
-    } catch (error) {
-      // A refusal may answer a request that is older than this loop, such as one from before a login.
-      const mayBeOutdated = shared && !hasResult && error instanceof CallError && !mayPass(error);
-      if (!mayBeOutdated) throw error;
-      yield* (this.find(key) ?? this.add(request, key)).results(options, stop);
-    }
-  }
-
-  /** Is called after each of the page's own successful calls, whose changes should show at once. */
-  hurry() {
-    this.followers.forEach((follower) => follower.hurry());
-  }
-
-  forget(follower: Follower) {
-    this.followers.delete(follower);
-  }
-
-  /**
-   * Returns the request as it is repeated, with the background mark. A user's own calls may fill the marked requests'
-   * part of a rate limit for good, so now and then one that the limit has refused goes without the mark.
-   */
-  marked(request: GatewayRequest, lastError: CallError | undefined): GatewayRequest {
-    const goesUnmarked = lastError?.retryAfterMs && elapsedMs(this.unmarkedRetryAt) >= UNMARKED_RETRY_PAUSE_MS;
-    if (!goesUnmarked) return { ...request, background: true };
-    this.unmarkedRetryAt = Date.now();
-    return request;
-  }
-
-  /** Returns what equal loops have in common, or undefined for a loop that shares nothing. */
-  private keyOf(request: GatewayRequest) {
-    try {
-      return this.sharesLoops ? JSON.stringify(request) : undefined;
-    } catch {
-      return undefined; // The transport tells the page what cannot be encoded.
-    }
-  }
-
-  private find(key: string | undefined) {
-    return key ? Array.from(this.followers).find((follower) => follower.canServe(key)) : undefined;
-  }
-
-  // Other loops rely on the arguments, so the follower gets a copy that the page cannot change.
-  private add(request: GatewayRequest, key: string | undefined) {
-    const follower = new Follower(this, key ? (JSON.parse(key) as GatewayRequest) : request, key);
-    this.followers.add(follower);
-    return follower;
-  }
-}
-
-type Stop = InstanceType<typeof AbortController>;
-
-/** Starts a generator whose `return()` aborts the signal. Its own would wait for the next value. */
-function stoppable(start: (stop: Stop) => Stream<unknown>) {
-  const stop = new AbortController();
-  const values = start(stop);
-  const finish = values.return.bind(values);
-  values.return = (value) => {
-    stop.abort();
-    return finish(value);
-  };
-  return values;
-}
-
-function requestOf(name: PropertyKey, args: object): GatewayRequest {
-  const [service = "", request_type = "", version] = String(name).split(/[/@]/).map(decodeURIComponent);
-  return { service, request_type, version, args };
-}
-
-interface UploadFile {
-  readonly name: string;
-  readonly type: string;
-  readonly size: number;
-}
-
-interface UploadAnswer {
-  /** It is 0 if the connection has failed. */
-  readonly status: number;
-  readonly responseText: string;
-}
-
-/** The parts of XMLHttpRequest that an upload uses. */
-interface UploadRequest extends UploadAnswer {
-  readonly upload: { onprogress: (event: { loaded: number }) => void };
-  onloadend: () => void;
-  open(method: string, url: string): void;
-  setRequestHeader(name: string, value: string): void;
-  send(body: UploadFile): void;
-  abort(): void;
-}
-
-// With a file's own type, such as JSON, the endpoint's Plug.Parsers might take the body.
-const UPLOAD_TYPE = "application/octet-stream";
-
-function isFile(value: unknown): value is UploadFile {
-  return Object.prototype.toString.call(value) === "[object File]";
-}
-
-/** A browser's `fetch` does not tell the progress of an upload. */
-async function putWithProgress(request: UploadRequest, url: string, file: UploadFile, options: CallOptions) {
-  request.upload.onprogress = ({ loaded }) => loaded < file.size && options.onProgress?.(loaded, file.size);
-  request.open("PUT", url);
-  request.setRequestHeader("content-type", UPLOAD_TYPE);
-  request.send(file);
-  const ended = new Promise<void>((resolve) => (request.onloadend = resolve));
-  const unlisten = onAbort(options.signal ? [options.signal] : [], () => request.abort());
-  await ended;
-  unlisten();
-  return request;
-}
-
-async function putByFetch(url: string, file: UploadFile, { signal }: CallOptions): Promise<UploadAnswer> {
-  const init = { method: "PUT", headers: { "content-type": UPLOAD_TYPE }, body: file as never, signal };
-  try {
-    const response = await fetch(url, init);
-    return { status: response.status, responseText: await response.text() };
-  } catch {
-    return { status: 0, responseText: "" };
-  }
-}
-
-function uploadError(code: string, message: string, cause?: unknown) {
-  return new CallError(message, code === "unavailable", { code, outcome: "not_run", cause });
-}
-
-/** Sends the file's bytes, and resolves with their receipt. */
-async function putFile(url: string, file: UploadFile, options: CallOptions) {
-  const { status, responseText } =
-    typeof XMLHttpRequest === "undefined"
-      ? await putByFetch(url, file, options)
-      : await putWithProgress(new XMLHttpRequest(), url, file, options);
-  if (options.signal?.aborted) throw uploadError("canceled", "the request was aborted", options.signal.reason);
-  if (status === 0) throw uploadError("unavailable", "the upload's connection has failed");
-  if (status === 404) throw uploadError("unimplemented", "the endpoint lacks `plug Beamgate.Files`");
-  if (status === 413) throw uploadError("invalid_argument", "the file is too large for a proxy on its way");
-  if (status !== 200) throw uploadError("unavailable", `the upload has failed with the status ${status}`);
-  options.onProgress?.(file.size, file.size);
-  return responseText;
-}
-
-/** Returns the URL at which an error asks for a file's bytes, and who may send them. Throws any other error. */
-function uploadGrantOf(error: unknown) {
-  const isAsked = error instanceof CallError && error.code === "failed_precondition" && error.outcome === "not_run";
-  const details: Record<string, unknown> = isAsked && isObject(error.details) ? error.details : {};
-  const { upload_url: url, uploader } = details;
-  if (typeof url !== "string") throw error;
-  return { url, uploader };
-}
-
-/** Returns a copy of the arguments as they are sent. A form that changes must not send its file to another record. */
-function snapshotOf(args: object) {
-  try {
-    return JSON.parse(JSON.stringify(args)) as object;
-  } catch (error) {
-    throw new CallError(`the request cannot be encoded: ${String(error)}`, false, { outcome: "not_run" });
-  }
-}
-
-/**
- * Makes the calls of one client that have a file. Only a few run at once, since a node holds eight files for a user,
- * and a URL could expire in the browser's own queue.
- */
-class Uploads {
-  private running = 0;
-  private readonly waiting = new Set<() => void>();
-  /** Names the user of the last upload that began at once. Those that wait behind it must have that user too. */
-  private queue: { uploader?: unknown } = {};
-
-  /** Calls with the file's description. If the call is admitted, sends the bytes, and calls again with the receipt. */
-  async run(args: object, key: string, file: UploadFile, options: CallOptions, call: (args: object) => unknown) {
-    const others = snapshotOf({ ...args, [key]: null });
-    const mustWait = this.running >= MAX_UPLOADS;
-    if (!mustWait) this.queue = {};
-    const { queue } = this;
-    async function callWith(more: { receipt?: string }) {
-      const description = { name: file.name, type: file.type, size: file.size, ...more };
-      fileDescriptions.add(description);
-      return call({ ...others, [key]: description });
-    }
-    async function sendAndCall(asked: unknown) {
-      const { url, uploader } = uploadGrantOf(asked);
-      queue.uploader ??= uploader;
-      if (mustWait && uploader !== queue.uploader)
-        throw uploadError("unavailable", "the user has changed while the upload waited");
-      const receipt = await putFile(url, file, options);
-      // Starting again is left to the page, because the socket may have another user by now.
-      return callWith({ receipt }).catch((error: unknown) => {
-        uploadGrantOf(error);
-        throw uploadError("unavailable", "the uploaded file is gone");
-      });
-    }
-    while (this.running >= MAX_UPLOADS && !options.signal?.aborted) await this.awaitEnd(options.signal);
-    this.running++;
-    try {
-      return await callWith({}).catch(sendAndCall);
-    } finally {
-      this.running--;
-      this.waiting.forEach((wake) => wake());
-      this.waiting.clear();
-    }
-  }
-
-  /** Waits until an upload has ended, or until an abort. */
-  private async awaitEnd(signal: AbortSignal | undefined) {
-    let unlisten = () => {};
-    await new Promise<void>((wake) => {
-      this.waiting.add(wake);
-      unlisten = onAbort(signal ? [signal] : [], () => wake());
-    });
-    unlisten();
-  }
-}
-
-function clientOf<F extends Signatures<F>>(transport: Transport, options: CommonOptions, liveResults: LiveResults) {
-  const uploads = new Uploads();
-
-  async function* results(name: PropertyKey, args: object, callOptions: StreamOptions, stream?: StreamMode) {
-    const request = requestOf(name, args);
-    const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
-    const retries = callOptions.retries ?? options.retries ?? 0;
-    let hasStarted = false;
-    let completedStarts = 0;
-    async function onStart() {
-      hasStarted = true;
-      await callOptions.onStart?.();
-      completedStarts++;
-    }
-    const mode = stream && (callOptions.onStart || callOptions.restart) ? { ...stream, onStart } : stream;
-    for (let tries = 0; ; tries++) {
-      const triedAt = Date.now();
-      const earlierStarts = completedStarts;
-      try {
-        return yield* transport(request, signals, mode);
-      } catch (error) {
-        if (stream?.stop.aborted) return;
-        if (!(error instanceof CallError)) throw error;
-        // After a start, the error may be that of a call in onStart.
-        const isSafeToRepeat = error.outcome === "not_run" && !hasStarted;
-        const mayRetry = isSafeToRepeat && error.canRetry && tries < retries;
-        // A start that has worked before may crash for a while, as when the database is away.
-        const hasRestartCrashed = error.code === "internal" && earlierStarts > 0 && completedStarts === earlierStarts;
-        const mayRestart = stream && callOptions.restart && (isTransient(error) || hasRestartCrashed);
-        if (!mayRetry && !mayRestart) {
-          if (error.code === "unauthenticated") options.onUnauthenticated?.(error);
-          throw error;
-        }
-        if (mayRestart && Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
-        await backOff(tries, error, signals);
-      }
-    }
-  }
-
-  async function lastResult(name: PropertyKey, args: object, callOptions: CallOptions) {
-    let last: unknown;
-    for await (const result of results(name, args, callOptions)) last = result;
-    liveResults.hurry();
-    return last;
-  }
-
-  async function call(name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
-    const send = (sent: object) => lastResult(name, sent, callOptions);
-    const [key, file] = Object.entries({ ...args }).find(([, value]) => isFile(value)) ?? [];
-    return key && isFile(file) ? uploads.run(args, key, file, callOptions, send) : send(args);
-  }
-
-  async function resultOrError(name: PropertyKey, args?: object, callOptions?: CallOptions) {
-    try {
-      return { data: await call(name, args, callOptions) };
-    } catch (error) {
-      if (error instanceof CallError) return { error };
-      throw error; // A router may redirect by throwing in onUnauthenticated.
-    }
-  }
-
-  function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: StreamOptions = {}) {
-    return stoppable((stop) => results(name, args, callOptions, { stop: stop.signal, withReturned }));
-  }
-
-  function follow(name: PropertyKey, args: object = {}, liveOptions: LiveOptions = {}) {
-    return stoppable(async function* (stop) {
-      try {
-        yield* liveResults.follow(requestOf(name, args), liveOptions, stop.signal);
-      } catch (error) {
-        if (error instanceof CallError && error.code === "unauthenticated") options.onUnauthenticated?.(error);
-        throw error;
-      }
-    });
-  }
-
-  return {
-    call,
-    attempt: resultOrError,
-    stream: openStream.bind(undefined, true),
-    chunks: openStream.bind(undefined, false),
-    live: follow,
-  } as Client<F>;
-}
-
-/** Returns a client that calls by a channel of phoenix.js, which the caller joins. */
-export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
-  const dispatcher = new Dispatcher(channel, options);
-  if (options.token) shareRenewal(dispatcher, options.token);
-
-  async function* byChannel(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
-    refuseUnsafeIntegers(request);
-    const exchange = dispatcher.add(stream?.onStart ? { ...request, with_start: true } : request, stream !== undefined);
-    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
-    try {
-      dispatcher.flush();
-      let response = await exchange.next();
-      const isAcknowledgement = response?.async;
-      if (isAcknowledgement) response = await exchange.next();
-      if (response?.started) {
-        await stream?.onStart?.();
-        response = await exchange.next();
-      }
-      for (let isFirst = true; response; isFirst = false, response = await exchange.next()) {
-        const { result, has_more } = response;
-        const isEmptyEnd = stream && !has_more && result === null;
-        if (isEmptyEnd) continue;
-        // What a stream's function returns comes first, if at all, inside a response of its own.
-        const inner = result as GatewayResponse | null;
-        if (!stream || !isFirst || inner?.request_id !== exchange.id) yield result;
-        else if (stream.withReturned) yield inner.result;
-      }
-    } finally {
-      unlisten();
-      exchange.abort();
-    }
-  }
-
-  return clientOf<F>(byChannel, options, new LiveResults(byChannel, { sharesLoops: true }));
-}
-
-interface HttpResponse {
-  readonly ok: boolean;
-  readonly status: number;
-  readonly headers: { get(name: string): string | null };
-  readonly body?: { getReader(): { read(): Promise<{ done: boolean; value?: Uint8Array | undefined }> } } | null;
-  text(): Promise<string>;
-}
-
-type Fetch = (
-  url: string,
-  init: { method: string; headers: Record<string, string>; body: string },
-) => Promise<HttpResponse>;
+const MAX_SILENCE_MS = 45_000; // A quiet stream by HTTP gets a comment every 15 s.
 
 export interface HttpClientOptions extends CommonOptions {
   /** Gives the bearer token for each request, or nothing for a guest. What it throws counts as in ClientOptions. */
@@ -1827,6 +1967,13 @@ export function createHttpClient<F extends Signatures<F>>(url: string, options: 
   // Each request may have the token of another user.
   return clientOf<F>(byHttp, options, new LiveResults(byHttp, { sharesLoops: false }));
 }
+
+// The adapter for TanStack Query.
+
+declare const window: unknown;
+declare const importScripts: unknown;
+
+const DEFAULT_QUERY_RETRIES = 3; // as in TanStack Query
 
 // These are the parts of TanStack Query 5 that the adapter uses, so that this file need not import it.
 interface TanStackQuery {

@@ -14,12 +14,7 @@ defmodule Shop.MixProject do
         log_in: {Shop.Accounts.Caller, :log_in}
       ],
       aliases: ["phx.server": "beamgate.server"],
-      releases: [
-        shop: [
-          steps: [:assemble, &Beamgate.Release.serve/1],
-          strip_beams: [keep: ["Docs", "Dbgi"]]
-        ]
-      ],
+      releases: [shop: [steps: [:assemble, &Beamgate.Release.serve/1]]],
       deps: [{:beamgate, path: "vendor/beamgate"}]
     ]
   end

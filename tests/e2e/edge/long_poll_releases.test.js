@@ -1,10 +1,10 @@
-// Long polling beside a gateway of 2.0.0, which passes no numbers on, and in an upgrade from it and back (L-096).
+// Long polling beside a gateway of the last release, and in an upgrade from it and back.
 // @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, LINUX_ONLY, Run, config, eventually } = require("../harness");
-const { NumberedConn, NumberedPoller } = require("../support/numbered_poller");
+const { NumberedConn } = require("../support/numbered_poller");
 const { PollConn, Poller } = require("../support/poller");
 const { RELEASE } = require("../support/releases");
 const { install, startWorkers } = require("../support/workers_rig");
@@ -38,29 +38,23 @@ describe("long polling among releases", { skip: RELEASE.skip }, () => {
   });
   after(() => run?.stop());
 
-  it("a client without numbers polls through both, whichever has its session", async () => {
-    for (const owner of [newer, older])
-      (await beats(await PollConn.open(owner, QUERY, { through: [newer, older] }))).terminate();
+  it("clients with and without numbers poll through both, whichever has their session", async () => {
+    for (const way of [PollConn, NumberedConn])
+      for (const owner of [newer, older])
+        (await beats(await way.open(owner, QUERY, { through: [newer, older] }))).terminate();
   });
 
-  it("a POST that is repeated through the older one does not run again", async (t) => {
-    const client = await new NumberedPoller(newer).open();
-    t.after(() => client.close());
-    await client.post(1, [beat("a")]);
-    const before = await newer.metric("client_frames_in_total");
-    client.to = older;
-    assert.deepEqual(await client.post(1, [beat("a")]), { status: 410 });
-    assert.equal(await newer.metric("client_frames_in_total"), before);
-  });
-
-  it("a GET that is repeated through the older one gets nothing from behind the lost answer", async (t) => {
-    const client = await new NumberedPoller(newer).open();
-    t.after(() => client.close());
-    await client.post(1, [beat("a")]);
-    await client.get(0);
-    await client.post(2, [beat("b")]);
-    client.to = older;
-    assert.deepEqual(await client.get(0), { status: 500 });
+  it("a large answer passes the other release whole (L-058)", async () => {
+    const ref = "r".repeat(300000);
+    for (const [owner, other] of [
+      [newer, older],
+      [older, newer],
+    ]) {
+      const conn = await PollConn.open(owner, QUERY, { through: [other] });
+      conn.send(beat(ref));
+      assert.equal(JSON.parse(await conn.inbox.take())[1], ref);
+      conn.terminate();
+    }
   });
 
   it("clients are sent to the other release in an upgrade, and back", { skip: LINUX_ONLY }, async () => {
@@ -78,7 +72,7 @@ describe("long polling among releases", { skip: RELEASE.skip }, () => {
       }
     }
     const joined = async (way) => beats(await (await way.open(gateway, QUERY)).join());
-    await upgrade(BINARY, [await joined(PollConn)]);
+    await upgrade(BINARY, [await joined(PollConn), await joined(NumberedConn)]);
     await upgrade(RELEASE.program, [await joined(PollConn), await joined(NumberedConn)]);
     (await joined(PollConn)).terminate();
   });

@@ -1,4 +1,4 @@
-// Nodes with tests/data/exposed/board.ex, a gateway and its clients. Each of the three is of "now" or of "1.1.0".
+// Nodes with tests/data/exposed/board.ex, a gateway and its clients. Each of the three is of "now" or of the last release.
 "use strict";
 const { exec } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
@@ -25,9 +25,7 @@ async function buildReleases(run) {
   async function build(name, cwd, binary) {
     const ebin = `${run.dir}/ebin-${name}`;
     await shell(`elixirc -o ${ebin} ${PACKAGE} ${BOARD}`, { cwd });
-    const whole = `${cwd}/${CLIENT}/typed_client.ts`; // as in 2.0.0
-    const source = fs.existsSync(whole) ? fs.readFileSync(whole, "utf8") : clientSource(cwd);
-    return { binary, ebin, client: runInThisContext(compileClient(source)) };
+    return { binary, ebin, client: runInThisContext(compileClient(clientSource(cwd))) };
   }
   return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, RELEASE.program) };
 }

@@ -4,10 +4,10 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { ROOT } = require("../harness");
 
-const commit = "1acda5e2";
+const commit = "b15ceb6b";
 const tree = path.join(ROOT, "build/released", commit);
 const program = path.join(tree, "beamgate");
 // skip is the reason to skip a test that needs the program, or false.
 const skip = !fs.existsSync(program) && "needs the last release: make released";
 
-module.exports = { RELEASE: { version: "2.0.0", commit, tree, program, skip } };
+module.exports = { RELEASE: { version: "3.0.0", commit, tree, program, skip } };

@@ -3,6 +3,7 @@
 listen:
   # Your platform's router. Remove `listen` if clients reach this port directly.
   trusted_proxies: [private]
+  # On Fly.io, add client_address_header: Fly-Client-IP
 sockets:
   - path: /api_socket
     auth: [{type: application}] # ShopWeb.APISocket names the caller.
@@ -11,7 +12,5 @@ functions:
   # Twice Ecto's pool_size. Further calls wait here, so a burst does not overrun the pool.
   - {match: "*/*", max_running_per_node: 20}
 services:
-  - {service: "notes", module: ShopWeb.NoteAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
-  - {service: "labels", module: ShopWeb.LabelAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
-  - {service: "remarks", module: ShopWeb.RemarkAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
-  - {service: "boards", module: ShopWeb.BoardAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
+  # Every module with `use Beamgate.Service`.
+  - {otp_app: shop, nodes: ["${BEAMGATE_NODE}"]}

@@ -1,4 +1,4 @@
-# The part of Ecto.Changeset that the contexts here run. It converts no value but an enum's.
+# The part of Ecto.Changeset that the contexts here run. It converts no value but an enum's and a blank one.
 defmodule Ecto.Changeset do
   defstruct [:data, :params, changes: %{}, errors: []]
   @type t :: %__MODULE__{}
@@ -7,6 +7,7 @@ defmodule Ecto.Changeset do
     params = Map.new(params, fn {key, value} -> {"#{key}", value} end)
 
     for field <- fields, {:ok, value} <- [Map.fetch(params, "#{field}")], reduce: %__MODULE__{data: data, params: params} do
+      changeset when value == "" -> put_change(changeset, field, Map.fetch!(struct(schema), field))
       changeset -> put_change(changeset, field, convert(schema.__schema__(:type, field), value))
     end
   end

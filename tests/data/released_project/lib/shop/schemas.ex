@@ -27,6 +27,7 @@ defmodule Shop.Schema do
       def __schema__(:embeds), do: for({name, {:parameterized, {Ecto.Embedded, _}}} <- @types, do: name)
       def __schema__(:associations), do: Keyword.keys(@parents)
       def __schema__(:type, field), do: @types[field]
+      def __schema__(:field_source, field), do: unquote(options[:columns] || [])[field] || field
 
       for {name, {parent, key}} <- @parents do
         association = %{relationship: :parent, field: name, owner_key: key, related: parent, related_key: :id}
@@ -46,6 +47,7 @@ defmodule Shop.Notes.Note do
   use Shop.Schema,
     source: "notes",
     redact: [:pin],
+    defaults: [state: :draft],
     fields: [
       title: :string,
       state: {:parameterized, {Ecto.Enum, %{mappings: [draft: "draft", done: "done"]}}},

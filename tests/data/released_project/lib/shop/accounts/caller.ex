@@ -4,9 +4,9 @@ defmodule Shop.Accounts.Caller do
   alias Shop.Accounts
   alias Shop.Accounts.Scope
 
-  @doc "Returns the caller with this session token, or nil. The map may also have `:roles`."
+  @doc "Returns the caller with this session token, or nil."
   def for_session(token) do
-    if user = find_user(token), do: %{user_id: user.id, session: token}
+    if user = find_user(token), do: %{user_id: user.id, session: token, roles: roles_of(user)}
   end
 
   @doc "Returns the caller's scope, or nil. It runs for each call, so a logout applies at once."
@@ -15,6 +15,12 @@ defmodule Shop.Accounts.Caller do
   end
 
   def scope(_guest), do: Scope.for_user(nil)
+
+  @doc "Returns the present roles. It runs for each call that needs a role, so a lost role applies at once."
+  def roles(scope), do: roles_of(scope.user)
+
+  # For allow: {:role, ["admin"]}, return the user's roles here.
+  defp roles_of(_user), do: []
 
   if Mix.env() in [:dev, :test] do
     @doc "Returns a caller with a new session, for the console and for tests."

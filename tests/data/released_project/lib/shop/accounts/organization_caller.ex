@@ -9,6 +9,8 @@ defmodule Shop.Accounts.OrganizationCaller do
     with %Scope{} = scope <- Caller.scope(caller), do: put_organization(scope, org)
   end
 
+  defdelegate roles(scope), to: Caller
+
   # Fill this in: the client may name any organization, so check that scope.user is a member.
   # Until then, everybody is refused. For example, with a query that finds only the user's own:
   #

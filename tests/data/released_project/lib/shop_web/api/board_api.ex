@@ -17,6 +17,6 @@ defmodule ShopWeb.BoardAPI do
   @type id :: 1..9_223_372_036_854_775_807
 
   @spec list(%Scope{}) :: [%Board{}]
-  @expose allow: :any_authenticated, fields: @fields
+  @expose allow: :any_authenticated, read_only: true, fields: @fields
   def list(scope), do: Notes.list_boards(scope)
 end

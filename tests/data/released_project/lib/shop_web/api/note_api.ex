@@ -11,10 +11,11 @@ defmodule ShopWeb.NoteAPI do
   alias Shop.Notes.Note
 
   # Clients get only these fields, and may send only those of attrs.
+  # <<>> lets a form's blank input through to the changeset.
   @fields [:id, :title, :state, :folder_id, :inserted_at]
   @type attrs :: %{
           optional(:title) => String.t() | nil,
-          optional(:state) => :draft | :done | nil,
+          optional(:state) => :draft | :done | <<>> | nil,
           optional(:pin) => String.t() | nil
         }
 

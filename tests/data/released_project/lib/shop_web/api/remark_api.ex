@@ -11,14 +11,15 @@ defmodule ShopWeb.RemarkAPI do
   alias Shop.Notes.Remark
 
   # Clients get only these fields, and may send only those of attrs.
+  # <<>> lets a form's blank input through to the changeset.
   @fields [:id, :body, :kind, :verified, :note_id]
   @type create_attrs :: %{
           optional(:body) => String.t() | nil
         }
   @type update_attrs :: %{
           optional(:body) => String.t() | nil,
-          optional(:kind) => :question | :answer | nil,
-          optional(:verified) => boolean | nil
+          optional(:kind) => :question | :answer | <<>> | nil,
+          optional(:verified) => boolean | <<>> | nil
         }
 
   @type id :: 1..9_223_372_036_854_775_807
