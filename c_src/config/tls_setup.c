@@ -49,7 +49,7 @@ struct tls_options tls_certificate_options(const struct server_config *c, const 
         return o;
     }
     /* A live site's visitors may trust its files although this system does not. With tls_certificates alone, a private
-     * authority comes first, as in release 0.8.0. */
+     * authority comes first. */
     o.is_incumbent = l->has_acme && l->tls_certificate;
     if (l->tls_certificate && i == 0)
         return o;

@@ -20,7 +20,7 @@ enum { AT_PATH = AT_DETAIL + 8, HEAD_BYTES = AT_PATH + 8 * CHANGE_PATH_MAX, BINA
 /* Earlier pushes serve when the nodes of the last one are lost (N-048). Each side of a split may delete or disable. */
 static const uint32_t kept_of[ROLE_COUNT] = {
     [ROLE_SET] = 1,     [ROLE_PUSH] = 4,     [ROLE_JOIN] = 20,   [ROLE_ENABLE] = 1,
-    [ROLE_DELETE] = 16, [ROLE_DISABLE] = 16, [ROLE_STANDBY] = 32};
+    [ROLE_DELETE] = 16, [ROLE_DISABLE] = 16, [ROLE_JOIN_APART] = 32};
 
 uint64_t change_hash(uint64_t seed, struct slice bytes)
 {
@@ -36,7 +36,7 @@ uint64_t change_detail(struct slice node, struct slice version)
 
 static bool is_skip(const struct change *c)
 {
-    return c->topic.role == ROLE_JOIN || c->topic.role == ROLE_STANDBY;
+    return c->topic.role == ROLE_JOIN || c->topic.role == ROLE_JOIN_APART;
 }
 
 static bool have_one_node(const struct change_topic *a, const struct change_topic *b)
@@ -238,27 +238,16 @@ static bool beats(const struct change_topic *t, const struct change *c)
     return opens && stands_last(c) && overlap(t, &c->topic);
 }
 
-/* Returns the role of a skipped push, or ROLE_COUNT if it is no news: a node pushes to each member in turn. A later
- * repeat is news, since the members forget a node that has been away. A member skips another version than the last one
- * pushed when it has gone back to a standby. Adopted pushes have no order, so each of them may be the last. */
-static enum change_role role_of_skip(const struct change_set *s, const struct change_topic *t, uint64_t wall_us)
+/* Returns whether a skipped push is no news: a node pushes to each member in turn. A later repeat is news, since the
+ * members forget a node that has been away. */
+static bool is_repeated_skip(const struct change_set *s, const struct change_topic *t, uint64_t wall_us)
 {
     for (uint32_t i = s->count; i-- > 0;) {
         const struct change *c = s->at[i];
-        if (c->topic.subject != t->subject || (is_skip(c) && !have_one_node(&c->topic, t)))
-            continue;
-        if (c->topic.detail == t->detail && c->stamp + REPEAT_US > wall_us && c->stamp < wall_us + REPEAT_US)
-            return ROLE_COUNT;
-        if (c->topic.detail == t->detail && c->topic.role == ROLE_STANDBY)
-            return ROLE_STANDBY;
-        if (c->topic.role == ROLE_DELETE)
-            break;
-        if (c->topic.detail >> 32 != t->detail >> 32)
-            return ROLE_STANDBY;
-        if (c->stamp != STAMP_ADOPTED)
-            break;
+        if (c->topic.subject == t->subject && (!is_skip(c) || have_one_node(&c->topic, t)))
+            return c->topic.detail == t->detail && c->stamp + REPEAT_US > wall_us && c->stamp < wall_us + REPEAT_US;
     }
-    return ROLE_JOIN;
+    return false;
 }
 
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
@@ -266,9 +255,7 @@ enum merge_result change_set_make(struct change_set *s, const struct change *c, 
 {
     struct change made = {.origin = c->origin, .topic = c->topic, .entry = c->entry};
     struct change *kept = NULL;
-    if (c->topic.role == ROLE_JOIN)
-        made.topic.role = role_of_skip(s, &c->topic, wall_us);
-    if (made.topic.role == ROLE_COUNT)
+    if (c->topic.role == ROLE_JOIN && is_repeated_skip(s, &c->topic, wall_us))
         return MERGE_KNOWN;
     made.stamp = wall_us > s->clock ? wall_us : s->clock + 1;
     for (uint32_t i = 0; i < s->count; i++) {

@@ -24,7 +24,8 @@ enum change_role {
     ROLE_ENABLE,  /* as ROLE_SET, but it also lifts ROLE_DISABLE */
     ROLE_DELETE,  /* lifted by any of ROLE_SET, ROLE_PUSH and ROLE_ENABLE that overlaps it */
     ROLE_DISABLE, /* lifted by ROLE_ENABLE only */
-    ROLE_STANDBY, /* as ROLE_JOIN, of another version than the last; only release 0.5.0 tells them apart */
+    /* As ROLE_JOIN, but counted apart. It is only read: snapshots hold it, and members of 3.0.0 send it. */
+    ROLE_JOIN_APART,
     ROLE_COUNT
 };
 
@@ -83,7 +84,7 @@ enum merge_result change_set_merge(struct change_set *s, const struct change *c,
 /* Is given each change that has become news to the other members. It must not merge. */
 typedef void change_news_fn(void *ctx, struct change *c);
 /* Adds a change that this process has just run, with c->origin, c->topic and c->entry, and lifts what it beats. A
- * ROLE_JOIN that says nothing new gives MERGE_KNOWN. One that tells of a fall back becomes a ROLE_STANDBY (W-2651). */
+ * ROLE_JOIN that says nothing new gives MERGE_KNOWN. */
 enum merge_result change_set_make(struct change_set *s, const struct change *c, uint64_t wall_us, change_news_fn *news,
                                   void *ctx);
 

@@ -107,7 +107,7 @@ async function base64Of(file: UploadFile) {
   return btoa(text);
 }
 
-/** Tells whether the file's bytes may be why a call was refused, as by a node of 2.0.0 or a limit on requests. */
+/** Tells whether the file's bytes may be why a call was refused, as by a limit on requests. */
 function mayRefuseData(error: unknown, key: string) {
   if (!(error instanceof CallError) || error.outcome !== "not_run" || error.canRetry) return false;
   if (error.code !== "invalid_argument" && error.code !== undefined) return false;

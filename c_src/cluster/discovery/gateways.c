@@ -155,7 +155,7 @@ static void on_epmd_port(void *owner, uint64_t tag, enum call_outcome outcome, s
         dial_at(g, n, outcome == CALL_RETURN && term_read_tagged_of(&r, "port", 3), &r);
 }
 
-/* A gateway that epmd knows answers nil, and one of an earlier release has no such function. */
+/* A gateway that epmd knows answers nil. */
 static void on_port(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateways *g = owner;

@@ -209,7 +209,7 @@ static bool keeps_numbering(struct poller *s, struct poll_number number)
         return true;
     if (s->t.state == TRANSPORT_OPEN)
         log_limited(LOG_WARNING, "edge", "only some requests of a polling client have numbers, closing",
-                    "conn=%u hint=\"gateways before 3.0 do not pass the numbers on; upgrade all gateways\"", s->t.id);
+                    "conn=%u hint=\"a proxy may be dropping a part of the query\"", s->t.id);
     end_with_loss(s);
     return false;
 }

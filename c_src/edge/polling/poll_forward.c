@@ -7,10 +7,9 @@
  * session by the token. If the client goes while its answer is between the gateways, the session ends (L-043).
  * So that no later answer overtakes it, the session's next fetch waits until it has been recalled (L-057).
  *
- * A request with a number has a sixth element, a query with that number. Gateways before 3.0 ignore such a message, but
- * their sessions have no such clients.
+ * A request with a number has a sixth element, a query with that number.
  *
- * A large answer travels in parts, one for each turn of the loop, if the fetch says that its gateway takes them.
+ * A large answer travels in parts, one for each turn of the loop.
  * Whatever else concerns that fetch first sends the remaining parts, so nothing overtakes the answer.
  *
  * Invariant: a client that is held is answered when its answer comes, when the other gateway goes, or when it has taken
@@ -27,7 +26,6 @@
 #include "edge/auth/upgrade.h"
 
 enum { UNDER_WAY_MAX = 1 << 20, PATH_LEN_MAX = 255, GATEWAYS_MAX = 1000, PART_BYTES = 256 * 1024 };
-#define TAKES_PARTS "parts" /* the body of a FETCH, which gateways of 0.2.0 ignore */
 #define LOOK_AGAIN_US UINT64_C(5000000)
 #define WITHDRAW_US UINT64_C(3000000) /* for the session's gateway to confirm that a fetch is withdrawn */
 
@@ -352,7 +350,7 @@ bool poll_forward(struct poll_forwards *f, const struct poll_request *req, struc
     if (!q)
         return false;
     q->number = req->number;
-    if (!tell_about(q, as[req->kind], req->path, fetches ? SLICE_LIT(TAKES_PARTS) : http_server_body(http))) {
+    if (!tell_about(q, as[req->kind], req->path, fetches ? SLICE_NONE : http_server_body(http))) {
         sent_free(q);
         return false;
     }
@@ -479,7 +477,7 @@ void poll_far_answer(struct poll_forwards *f, handle_t far, const struct http_re
     const struct message m = {.kind = res->give_back ? MESSAGES : ANSWER, .ref = q->ref, .body = body};
     struct poll_token token = q->token;
     q->answered = true;
-    if (res->large && res->give_back && slice_is(buf_slice(&q->body), TAKES_PARTS)) {
+    if (res->large && res->give_back) {
         q->large = blob_keep(res->large, &body);
         on_next_part(&q->timer);
         return;

@@ -2,7 +2,7 @@
  * fleet_pushes.c: gives a process that starts, or was out of reach, the pushed offers of a running one (W-2653).
  *
  * Only the newest changes are kept, and a node may outlast any number of them. A page is a row of terms {Service,
- * 0, Records}. Members of 2.0 demand the integer.
+ * 0, Records}. Members of 3.0.0 demand the integer.
  */
 #include "../workers/changes_internal.h"
 

@@ -53,11 +53,10 @@ int worker_attach(struct worker *w, struct err *e)
     w->generation = w->entry->generation;
     w->counters_fd = w->board->counters_fd;
     w->next_files_fd = w->entry->start_config_fd;
-    bool has_files = slice_decimal(slice_optional(getenv(WORKER_FILES_VARIABLE)), UINT16_MAX, &fd);
-    if ((has_files && !worker_read_text((int)fd, &w->parent_files)) || !worker_begin_reading(w))
-        return err_set(e, BG_EINVAL, 0, "the configuration that the parent keeps cannot be read");
-    if (has_files)
-        close((int)fd);
+    if (!slice_decimal(slice_optional(getenv(WORKER_FILES_VARIABLE)), UINT16_MAX, &fd) ||
+        !worker_read_text((int)fd, &w->parent_files) || !worker_begin_reading(w))
+        return err_set(e, BG_EINVAL, 0, "the configuration that the parent keeps cannot be read; restart the gateway");
+    close((int)fd);
     system_set_name("beamgate"); /* Older kernels name it after the descriptor of the program. */
     log_set_worker(slot + 1);
     return 1;

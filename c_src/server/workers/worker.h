@@ -39,9 +39,9 @@ struct worker {
     struct file_set files;         /* of the start or the reload that is under way */
     size_t files_given;            /* bytes of them that have come from the parent */
     int next_files_fd;             /* source of the next files; -1: the disk */
-    struct buf parent_files;       /* empty under a parent of 0.2.0 */
+    struct buf parent_files;       /* see WORKER_FILES_VARIABLE */
     struct buf needs_restart;      /* the options that keep the value of the parent's start, with commas between them */
-    struct worker_crashes crashes; /* as the parent has last told them; a parent before 1.3.0 tells none */
+    struct worker_crashes crashes; /* as the parent has last told them */
     uint32_t ticket_epoch;
     enum log_level log_level;
     bool was_ready;

@@ -19,7 +19,7 @@
  * followed by ":SLOT". */
 #define WORKER_VARIABLE "BEAMGATE_WORKER"
 /* The variable with the descriptor of the files that the parent has read (struct file_set). Among them are the
- * parent's own options, each under WORKER_OPTION and its name. A parent of 0.2.0 does not set it. */
+ * parent's own options, each under WORKER_OPTION and its name. */
 #define WORKER_FILES_VARIABLE "BEAMGATE_PARENT_FILES"
 #define WORKER_OPTION "option "
 

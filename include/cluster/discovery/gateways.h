@@ -60,7 +60,7 @@ bool gateways_send_to(struct gateways *g, struct slice node, const char *name, s
 /* The same however much waits there. If it cannot be sent, the connection ends. */
 void gateways_owe(struct gateways *g, struct slice node, const char *name, struct slice msg);
 /* Calls 'Elixir.Beamgate':function(args), args being a list term, on the hidden nodes that show no part of that name:
- * gateways of a release without it, or ones that are not connected yet (B-109). The call goes through a shared node unless
+ * such as gateways that are not connected yet (B-109). The call goes through a shared node unless
  * there is a connection. A node that lacks the function is left alone until it is next asked what it is. */
 void gateways_call_others(struct gateways *g, const char *name, const char *function, struct slice args);
 /* Walks the connected gateways: start with *pos = 0; false at the end. Sending is allowed meanwhile. */

@@ -2,7 +2,6 @@
 // @slow 5,000 calls in Node.js, and as many in Chromium
 "use strict";
 const assert = require("node:assert/strict");
-const { spawnSync } = require("node:child_process");
 const { after, before, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
 const { Socket } = require("phoenix");
@@ -100,22 +99,6 @@ before(async () => {
   clientCode = compileClient(await gateway.ctl("types", "--client"));
 });
 after(() => run?.stop());
-
-it("the client of release 0.7.0 still works", async (t) => {
-  const { status, stdout } = spawnSync("git", ["show", "6ce210b1:c_src/ops/ctl/typed_client.ts"], { cwd: ROOT });
-  if (status !== 0) return t.skip("needs a git clone with the project's history");
-  const socket = new Socket(gateway.url, { transport: WebSocket, params: { token: jwt("ann") } });
-  const channel = socket.channel("api:lobby");
-  socket.connect();
-  channel.join();
-  t.after(() => socket.disconnect());
-  const client = runInThisContext(compileClient(String(stdout))).createClient(channel, { event: "api" });
-  const args = { id: "old", how: "ok" };
-  const results = await Promise.all(["sync", "async", "none"].map((kind) => client.call(`till/${kind}`, args)));
-  for await (const chunk of client.stream("till/watch", args)) if (results.push(chunk) === 6) break;
-  assert.deepEqual(results, ["old", "old", undefined, "started", "watching", "old"]);
-  await assert.rejects(client.call("till/close", {}), { code: "still_open" });
-});
 
 it("in Node.js", () =>
   playBoth("node", (plan) => writeAll({ Socket, WebSocket, fetchToken, ...runInThisContext(clientCode) }, plan)));

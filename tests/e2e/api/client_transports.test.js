@@ -213,7 +213,7 @@ it("explains a proxy's answer, a silence and a missing token", async () => {
     await assert.rejects(generated.createHttpClient("/api", options).call("club/me"), error);
 });
 
-it("still serves the client of 0.9.0", async (t) => {
+it("still serves the last release's client", async (t) => {
   const { api, user } = await openPage(t, "channel", runInThisContext(compileClient(RELEASED)));
   assert.equal(await api.call("club/me"), user);
   assert.equal((await api.chunks("till/watch", job()).next()).value, "watching");
@@ -227,7 +227,7 @@ it("restarts the streams of many users through an upgrade", { skip: LINUX_ONLY }
   await Promise.all([ctl("upgrade"), allStart()]);
 });
 
-it("types the fields, and compiles what was written for 0.9.0", () => {
+it("types the fields, and compiles what was written for the last release", () => {
   const ts = require("typescript");
   const files = [];
   fs.symlinkSync(`${ROOT}/node_modules`, `${run.dir}/node_modules`);

@@ -171,7 +171,6 @@ it("sends a small file inside its call, and by a PUT if those bytes are refused 
   const [file, progress] = [{ name: "a.txt", type: "", size: 2 }, []];
   const { data } = await site.attach({ file: small() }, { onProgress: (...bytes) => progress.push(bytes) });
   assert.deepEqual([data, site.calls.length, progress], [{ file: { ...file, data: "aGk=" } }, 1, [[2, 2]]]);
-  // This is the answer of a node of 2.0.0.
   const details = { file: ['map argument "file" contains rejected keys: ["data"]'], "file.*": ["unknown key"] };
   const refusal = { ...NOT_RUN, code: "invalid_argument", message: details.file[0], details };
   site.refusal = (args) => (args.file.data ? refusal : undefined);

@@ -1,6 +1,5 @@
-// A gateway of the first release beside one of today, as during an upgrade. A hidden Elixir node stands in for the old
-// one: it has Beamgate.disconnect/1 and no other function of that module. OLD_BEAMGATE names a real one instead.
-// @unwatched it compares with a release that has no watchers
+// A disconnect reaches a gateway that is not connected yet. A hidden Elixir node stands in for that one: it has
+// Beamgate.disconnect/1 and no other function of that module.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
@@ -11,7 +10,7 @@ const { awaitQuestions, recordQuestions } = require("../support/node_questions")
 const text = config().replace("    channels:\n", '    id: "users:{user_id}"\n    channels:\n');
 let run, svc, gateway, connect;
 
-// Each gives a function that connects a user there and gives another, which tells whether the user was disconnected.
+// Gives a function that connects a user there and gives another, which tells whether the user was disconnected.
 async function standIn() {
   const old = await run.beam("old", { flags: "-hidden" });
   await old.run(`defmodule Beamgate do def disconnect(id), do: (:persistent_term.put(id, true); 1) end
@@ -19,35 +18,27 @@ async function standIn() {
   return (user) => async () => (await old.run(`:persistent_term.get("users:${user}", false)`)) === "true";
 }
 
-async function released() {
-  const old = await run.gateway(text, { name: "old", binary: process.env.OLD_BEAMGATE });
-  return async (user) => {
-    const conn = await Conn.open(old, `user_id=${user}&vsn=2.0.0`);
-    return async () => (await conn.closed).code === 1001;
-  };
-}
-
 before(async () => {
   run = await Run.start();
   svc = await recordQuestions(await run.beam("svc"));
-  connect = await (process.env.OLD_BEAMGATE ? released() : standIn());
+  connect = await standIn();
   gateway = await run.gateway(`${text}requests: {max_in_flight_per_client: 4}\n`);
 });
 after(() => run?.stop());
 
-it("a disconnect by Beamgate.broadcast/3 reaches the clients of the old gateway (B-109)", async () => {
+it("a disconnect by Beamgate.broadcast/3 reaches the clients of the other gateway (B-109)", async () => {
   const [annIsOut, bobIsOut] = [await connect("ann"), await connect("bob")];
   const broadcast = (user, event) =>
     svc.run(`:rpc.call(:"${gateway.node}", Beamgate, :broadcast, ["users:${user}", "${event}", %{}])`);
-  // The gateway knows of the old one when it asks what that is (B-107).
+  // The gateway knows of the other one when it asks what that is (B-107).
   await awaitQuestions(gateway, svc, ':rpc, :call, [:"old@127.0.0.1", Beamgate, :gateway | _]');
   assert.equal(await broadcast("bob", "news"), ":ok");
   assert.equal(await broadcast("ann", "disconnect"), ":ok");
-  await eventually(annIsOut, "the old gateway disconnects the user");
+  await eventually(annIsOut, "the other gateway disconnects the user");
   assert.ok(!(await Promise.race([bobIsOut(), new Promise((resolve) => setTimeout(resolve, 300))])));
 });
 
-it("refused requests are counted by channel, socket and user, under the names of the first release", async () => {
+it("refused requests are counted by channel, socket and user", async () => {
   const open = async (user) => (await (await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`)).join("api:a"));
   const ask = (conn, topic, n) => {
     const request = { service: "user_service", request_type: "slow_long", args: { ms: 20000 } };

@@ -1,4 +1,4 @@
-// Is only compiled, with the client of 0.9.0 and with today's: code that names the client's types.
+// Is only compiled, with the last release's client and with today's: code that names the client's types.
 import type { CallError, CallOptions, Client, ClientOptions, Failure } from "./beamgate.js";
 
 type Refusal = { code: "not_found"; details: unknown };
