@@ -65,7 +65,7 @@ static void log_unknown(struct dashboard *d, struct slice function, unsigned ari
             return;
     d->unknown[d->unknown_count++ % DASHBOARD_UNKNOWN_KEPT] = hash;
     log_limited(LOG_WARNING, "dashboard", "LiveDashboard made a call that the gateway does not know",
-                "function=%s arity=%u hint=\"docs/observer.md names the versions of LiveDashboard that work\"",
+                "function=%s arity=%u hint=\"docs/reference/systems.md names the tested versions\"",
                 log_text(function), arity);
 }
 
