@@ -82,6 +82,9 @@ $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_lin
 $(BUILD)/unit/net/test_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/edge/test_edge_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us,--wrap=http_head_parse
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
+$(BUILD)/unit/server/test_drain: LDFLAGS_ALL += -Wl,--wrap=gateway_calls_to_stay_for
+FAULTY_DISK := -Wl,--wrap=open,--wrap=write,--wrap=fsync,--wrap=close,--wrap=rename
+$(addprefix $(BUILD)/unit/,acme/test_acme_store functions/services/test_snapshot_file): LDFLAGS_ALL += $(FAULTY_DISK)
 # These have their random numbers from SEED.
 $(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds admission): LDFLAGS_ALL += -Wl,--wrap=random_u64
 

@@ -244,6 +244,8 @@ void snapshot_file_close(struct snapshot *n)
     timer_disarm(n->o.timers, &n->timer);
     n->ended = true;
     n->changed = (n->changed || n->gathering) && n->o.is_writer(n->o.ctx);
+    if (!n->writing) /* After an earlier failure, `changed` alone says whether this worker still owes a write. */
+        n->error.text[0] = '\0';
     n->pos = n->fleet_pos = 0;
     buf_init(&n->last, SNAPSHOT_BODY_MAX);
     while ((n->changed || n->writing) && gather(n, &n->last))
