@@ -86,6 +86,45 @@ const STATED = [
   ["E-032", ["passes other arguments"], ({ c }) => c.versions === "prerelease"],
 ];
 
+const callbackRefuses = (c) => (c.callback === "has_user" ? isNobody(c) : c.callback !== "allows");
+const isNobody = (c) => Boolean(c.guest) && c.before !== "sets_user";
+
+function permissionRefuses(c) {
+  if (c.before === "sets_permission") return true;
+  if (c.permission === "owner") return c.before === "sets_user" ? c.value !== "eve" : c.guest || c.value !== "@user";
+  if (c.permission === "authenticated") return isNobody(c);
+  return Boolean(c.permission) && !c.admin && c.before !== "sets_roles";
+}
+
+// Whether the case's own guards refuse it. A callback takes the place of the permission.
+function mustBeRefused(c) {
+  if (c.guest && c.channel !== "open") return true;
+  if (["rejects", "nil", ...FAILING].includes(c.before)) return true;
+  return c.callback ? callbackRefuses(c) : permissionRefuses(c);
+}
+
+const VALUE = ["result", "field", "struct"];
+const HAS_FLAT_USER = [undefined, "ok_map", "ok_list", "bare_map", "bare_list"];
+const MASKS = ["mask", "ok_mask", "mask_value"];
+
+// Returns the markers that the case's own encoder and after hook hide.
+function maskedMarkers(c) {
+  const encoder = c.before === "sets_encoder" ? "ok_mask" : c.encoder;
+  const after = isSync(c) ? c.after : undefined;
+  if (["refuse", "succeed", ...FAILING].includes(after)) return [...VALUE, "error"];
+  const hasUser = HAS_FLAT_USER.includes(c.returns);
+  if (hasUser && encoder && !MASKS.includes(encoder)) return VALUE;
+  return [...(hasUser && [encoder, after].some((hook) => MASKS.includes(hook)) ? ["field"] : []),
+    ...(MASKS.includes(after) ? ["error"] : [])];
+}
+
+// These flags depend on the case alone, so neither the library's outcome nor a stated difference excuses them.
+function breachesOf({ c, ours }) {
+  const shown = ours.markers.filter((marker) => maskedMarkers(c).includes(marker));
+  const runs = ours.times > 0 && mustBeRefused(c) ? ["runs what its guard refuses"] : [];
+  return [...runs, ...shown.map((marker) => `shows the masked ${marker}`)];
+}
+
 // Returns the facts that explain the call's flags, and the flags that nothing explains.
 function judge(call) {
   let flags = flagsOf(call);
@@ -95,7 +134,7 @@ function judge(call) {
     facts.push(fact);
     flags = flags.filter((flag) => !explained.includes(flag));
   }
-  return { facts, flags };
+  return { facts, flags: [...breachesOf(call), ...flags] };
 }
 
 module.exports = { judge };

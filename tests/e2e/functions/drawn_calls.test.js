@@ -186,6 +186,16 @@ before(async () => {
 });
 after(() => run?.stop());
 
+it("no stated difference excuses a guard that was ignored", () => {
+  const ours = { markers: ["field"], runs: ["function"], times: 1, ok: true };
+  const theirs = { markers: [], runs: [], times: 0, ok: false };
+  const flagsOf = (c) => judge({ c: { argument: "any", ...c }, ours, theirs, hasCodeNode: true }).flags;
+  assert.deepEqual(flagsOf({}), []);
+  for (const c of [{ permission: "role" }, { callback: "denies" }, { before: "rejects" }, { guest: true }])
+    assert.deepEqual(flagsOf(c), ["runs what its guard refuses"]);
+  for (const c of [{ encoder: "mask" }, { after: "mask" }]) assert.deepEqual(flagsOf(c), ["shows the masked field"]);
+});
+
 it("with all nodes", (t) => compare(t, { number: 1, library: "all nodes", hasSecond: true, hasCodeNode: true }));
 
 it("without a service node", async (t) => {
