@@ -64,6 +64,7 @@ it("refuses any other token, and then changes nothing", async () => {
   const conn = await open();
   const others = [
     ...[{ iss: "two" }, { iss: undefined }, { sub: "bob" }, { dev: "tablet" }, { dev: undefined }, { aud: "other" }],
+    ...[{ sub: "anna" }, { sub: "an" }, { dev: "phone2" }, { roles: ["a", "bb"] }, { roles: ["a", "a"] }],
     ...[{ roles: ["a"] }, { roles: ["a", "b", "c"] }, { org: { id: 2, plan: "pro" } }, { org: undefined }],
   ].map((claims) => jwt(2 * HOUR_S, claims));
   const tokens = [...others, jwt(-HOUR_S), jwt(2 * HOUR_S, {}, WRONG_SECRET), "", "é\0", "x".repeat(20000), 1, null];

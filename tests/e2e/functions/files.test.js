@@ -1,6 +1,5 @@
 // Uploads and downloads of exposed functions (F-1630..F-1638). Calls run on one node. The bytes reach that node by the
 // host NEAR, and another one by FAR. `make phoenix` runs this with Phoenix.
-// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const { Blob, File } = require("node:buffer");
@@ -11,7 +10,7 @@ const http = require("node:http");
 const { buffer } = require("node:stream/consumers");
 const { after, before, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
-const { Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
+const { Run, SANITIZED, eventually, sleep } = require("../harness");
 const { random } = require("../support/attack");
 const { awaitTypes } = require("../support/descriptions");
 const desk = require("../support/helpdesk");
@@ -429,14 +428,16 @@ it("passes 100 MB each way between the nodes, while the gateway stays small and 
   await noFileIsLeft();
 });
 
-const SLOW = { skip: !TIMED && "takes a minute: TIMED=1" };
-
-it("ends an unused download after 30 s, and an unclaimed file after a minute", SLOW, async () => {
-  const [file, url] = [await send("ada", BYTES, FAR), await exportUrl({ kind: "binary" })];
-  await sleep(31000);
-  assert.deepEqual([(await read(await get(url))).status, files().length], [403, 1]);
-  await sleep(30000);
-  assert.deepEqual(files(), []);
+it("ends an unused download after 30 s, and an unclaimed file after a minute", async () => {
+  const began = Date.now();
+  const file = await send("ada", BYTES, FAR);
+  const [early, late] = [await exportUrl({ kind: "binary" }), await exportUrl({ kind: "binary" })];
+  await sleep(15000);
+  assert.equal((await read(await get(early))).status, 200);
+  await sleep(18000);
+  assert.equal((await read(await get(late))).status, 403);
+  await noFileIsLeft();
+  assert.ok(Date.now() - began >= 60000, "the file has ended too early");
   uploadUrl(await attach("ada", file));
 });
 

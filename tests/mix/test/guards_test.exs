@@ -7,6 +7,7 @@ defmodule GuardsTest do
     defstruct [:user]
     def for_caller(caller), do: %__MODULE__{user: caller.user_id}
     def roles(%{user: "thrower"}), do: throw(:x)
+    def roles(%{user: "auditor"}), do: [:admin_readonly, :own, :Admin]
     def roles(scope), do: if(scope.user == "root", do: [:editor, :admin], else: [:editor])
   end
 
@@ -22,6 +23,11 @@ defmodule GuardsTest do
     @spec refund() :: :refunded
     @expose allow: {:role, ["admin", "owner"]}
     def refund, do: :refunded
+
+    @spec purge() :: :purged
+    @expose allow: {:callback, {Guarded, :admin?, []}}
+    def purge, do: :purged
+    def admin?(request), do: "admin" in (request.user_roles || [])
 
     @spec fetch() :: {:ok, integer} | :error
     @expose allow: :anyone
@@ -71,6 +77,23 @@ defmodule GuardsTest do
     assert call(context, "refund", [], %{user_id: "root", session: "token"}) == :refunded
     assert {:error, %{code: :permission_denied}} = call(context, "refund", [], %{session: "token"})
     assert call(context, "refund") == :refunded
+  end
+
+  test "F-8653: a role is compared whole", context do
+    assert {:error, %{code: :permission_denied}} = call(context, "refund", [], %{user_id: "auditor", session: "token"})
+  end
+
+  test "F-8653: a callback is asked again if any one of the roles that it has seen is lost", context do
+    for seen <- [["admin"], ["admin", "editor"], ["editor", "admin"]] do
+      assert call(context, "purge", [], %{user_id: "root", roles_to_check: seen}) == :purged
+
+      for user <- ~w(ada auditor thrower) do
+        assert {:error, %{code: :permission_denied}} =
+                 call(context, "purge", [], %{user_id: user, roles_to_check: seen})
+      end
+    end
+
+    assert call(context, "purge", [], %{user_id: "root", roles_to_check: ["admin", "lost"]}) == :purged
   end
 
   test "F-8653: a throw in roles/1 is a refusal, and no result", context do

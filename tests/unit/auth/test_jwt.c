@@ -1,9 +1,11 @@
 /* test_jwt.c: tokens signed by OpenSSL (tests/data/tokens/gen_jwt.js), and the known ways to get around a verifier. */
 #include "unit.h"
 
+#include <openssl/hmac.h>
 #include <stdio.h>
 
 #include "auth/jwt.h"
+#include "codec/text/base64.h"
 
 #define DIR "tests/data/tokens/"
 #define AT_MS 1700000060000ull
@@ -74,6 +76,59 @@ static void an_age_may_stand_for_the_expiry(void **state)
     assert_int_equal(fscanf(f, "%*s %*s %*s %*s %8191s", token), 1); /* issued at AT_MS */
     fclose(f);
     assert_int_equal(verify("HS256", "secret.txt", &with, token, user, sizeof(user)), TOKEN_OK);
+}
+
+static void put_base64url(struct slice bytes, struct buf *out)
+{
+    struct buf text = {0};
+    base64_encode(bytes, &text);
+    for (size_t i = 0; i < text.len && text.data[i] != '='; i++)
+        buf_putc(out, text.data[i] == '+' ? '-' : text.data[i] == '/' ? '_' : text.data[i]);
+    buf_fini(&text);
+}
+
+/* Signs the claims, and verifies them at that time. */
+static enum token_verdict verify_claims(const char *claims, const struct jwt_rules *with, uint64_t now_ms)
+{
+    static const char secret[] = "0123456789abcdef0123456789abcdef";
+    struct buf token = {0}, scratch = {0};
+    struct token_content content = {0};
+    struct err e = {0};
+    uint8_t mac[32];
+    buf_puts(&token, "eyJhbGciOiJIUzI1NiJ9."); /* {"alg":"HS256"} */
+    put_base64url(slice_str(claims), &token);
+    assert_non_null(HMAC(EVP_sha256(), secret, sizeof(secret) - 1, token.data, token.len, mac, NULL));
+    buf_putc(&token, '.');
+    put_base64url(slice_make(mac, sizeof(mac)), &token);
+    struct jwt_keys *keys = jwt_keys_new("HS256", slice_str(secret), &e);
+    enum token_verdict v = jwt_verify(keys, with, buf_slice(&token), now_ms, &scratch, &content);
+    jwt_keys_free(keys);
+    buf_fini(&token);
+    buf_fini(&scratch);
+    return v;
+}
+
+static void a_token_holds_from_its_first_to_its_last_millisecond(void **state)
+{
+    static const struct {
+        const char *claims;
+        uint32_t max_age_s, leeway_s;
+        uint64_t first_ms, last_ms;
+    } rows[] = {
+        {"{\"nbf\":100,\"exp\":200}", 0, 0, 100000, 199999},
+        {"{\"nbf\":100,\"exp\":200}", 0, 5, 95000, 204999},
+        {"{\"nbf\":100,\"iat\":100}", 60, 0, 100000, 159999},
+        {"{\"nbf\":100,\"iat\":100,\"exp\":200}", 60, 5, 95000, 164999},
+        {"{\"nbf\":100,\"iat\":100,\"exp\":130}", 60, 0, 100000, 129999},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        const struct jwt_rules with = {.max_age_s = rows[i].max_age_s, .leeway_s = rows[i].leeway_s};
+        assert_int_equal(verify_claims(rows[i].claims, &with, rows[i].first_ms - 1), TOKEN_NOT_YET);
+        assert_int_equal(verify_claims(rows[i].claims, &with, rows[i].first_ms), TOKEN_OK);
+        assert_int_equal(verify_claims(rows[i].claims, &with, rows[i].last_ms), TOKEN_OK);
+        assert_int_equal(verify_claims(rows[i].claims, &with, rows[i].last_ms + 1), TOKEN_EXPIRED);
+    }
 }
 
 static void a_key_of_another_kind_is_refused(void **state)
@@ -179,6 +234,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tokens_of_openssl_are_judged_as_the_generator_says),
         cmocka_unit_test(an_age_may_stand_for_the_expiry),
+        cmocka_unit_test(a_token_holds_from_its_first_to_its_last_millisecond),
         cmocka_unit_test(a_key_of_another_kind_is_refused),
         cmocka_unit_test(a_set_passes_over_what_it_cannot_use),
         cmocka_unit_test(what_is_no_set_or_an_ambiguous_one_is_refused),

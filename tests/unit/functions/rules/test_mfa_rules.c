@@ -48,6 +48,10 @@ static void list_restricts_to_modules_and_functions(void **state)
     assert_true(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Chat"), SLICE_LIT("send")));
     assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Chat"), SLICE_LIT("delete")));
     assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Other"), SLICE_LIT("send")));
+    assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Users.Admin"), SLICE_LIT("any")));
+    assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.User"), SLICE_LIT("any")));
+    assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Chat"), SLICE_LIT("send_to_all")));
+    assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Chat"), SLICE_LIT("sen")));
     rules = (struct mfa_rules){.restricted = true};
     assert_false(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Users"), SLICE_LIT("any")));
     rules.restricted = false;

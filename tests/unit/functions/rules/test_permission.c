@@ -50,6 +50,10 @@ static void argument_must_equal_the_user(void **state)
     ALLOWED(p, "u1", NULL, "{\"user_id\":\"u1\"}", "nil", "nil");
     ALLOWED(p, "u1", NULL, "{\"x\":1,\"user\\u005fid\":\"\\u0075\\u0031\"}", "nil", "nil");
     DENIED(p, "u1", NULL, "{\"user_id\":\"u2\"}", "nil", "nil");
+    DENIED(p, "u1", NULL, "{\"user_id\":\"u11\"}", "nil", "nil");
+    DENIED(p, "u11", NULL, "{\"user_id\":\"u1\"}", "nil", "nil");
+    DENIED(p, "u1", NULL, "{\"user_id\":\"U1\"}", "nil", "nil");
+    DENIED(p, "u1", NULL, "{\"user_ids\":\"u1\",\"user\":\"u1\"}", "nil", "nil");
     DENIED(p, "5", NULL, "{\"user_id\":5}", "nil", "nil");
     DENIED(p, "", NULL, "{\"user_id\":\"\"}", "nil", "nil");
     DENIED(p, "u1", NULL, "{}", "nil", "nil");
@@ -95,6 +99,9 @@ static void roles_are_compared_as_text(void **state)
     ALLOWED("{:role, [:editor, :admin]}", "", "admin", "{}", "nil", "nil");
     DENIED("{:role, [:admin]}", "u1", "viewer", "{}", "nil", "nil");
     DENIED("{:role, [:admin]}", "u1", NULL, "{\"user_roles\":[\"admin\"]}", "nil", "nil");
+    DENIED("{:role, [:admin]}", "u1", "admin_readonly", "{}", "nil", "nil");
+    DENIED("{:role, [:admin]}", "u1", "adm", "{}", "nil", "nil");
+    DENIED("{:role, [:admin]}", "u1", "Admin", "{}", "nil", "nil");
     DENIED("{:role, []}", "u1", "admin", "{}", "nil", "nil");
     DENIED("{:role, [\"\"]}", "u1", "", "{}", "nil", "nil");
 }

@@ -1,0 +1,89 @@
+// The generated client repeats a call only if it has not run, and says so only if it knows (E-3200).
+// @quick
+"use strict";
+const assert = require("node:assert/strict");
+const { it } = require("node:test");
+const { LiveWorld } = require("../support/live_world");
+
+const RETRIES = 2;
+
+// Lets two minutes pass, and returns the call's error.
+async function errorOf(world, api) {
+  const result = api.attempt("board/save", { row: 0 }, { retries: RETRIES });
+  await world.pass(120000);
+  return (await result).error;
+}
+
+const response = (status, body) => async () => ({
+  ok: status < 300,
+  status,
+  headers: new Headers(),
+  text: async () => (typeof body === "string" ? body : JSON.stringify(body)),
+});
+
+async function byHttp(answer) {
+  const world = new LiveWorld();
+  let tries = 0;
+  const fetch = () => {
+    tries++;
+    return answer();
+  };
+  const { outcome } = await errorOf(world, world.client.createHttpClient("/api", { fetch }));
+  return [outcome, tries];
+}
+
+for (const outcome of ["not_run", "unknown", "answered"])
+  for (const can_retry of [true, false]) {
+    const expected = [outcome, outcome === "not_run" && can_retry ? 1 + RETRIES : 1];
+    const refusal = { code: "unavailable", outcome, can_retry };
+
+    it(`by channel, an error with ${outcome} and can_retry: ${can_retry}`, async () => {
+      const world = new LiveWorld();
+      world.refusal = () => ({ ...refusal, error: "no" });
+      assert.deepEqual([(await errorOf(world, world.api)).outcome, world.requests.length], expected);
+    });
+
+    it(`by HTTP, an error with ${outcome} and can_retry: ${can_retry}`, async () => {
+      for (const status of [409, 429, 500, 503])
+        assert.deepEqual(await byHttp(response(status, { ...refusal, message: "no" })), expected, `${status}`);
+    });
+  }
+
+const NO_ANSWERS = {
+  "a proxy's 500": response(500, ""),
+  "a proxy's 502": response(502, "<h1>Bad Gateway</h1>"),
+  "a proxy's 503": response(503, { message: "no healthy upstream" }),
+  "a proxy's 504": response(504, "null"),
+  "a page in place of the result": response(200, "<html>"),
+  "a lost connection": () => Promise.reject(new TypeError("fetch failed")),
+  silence: () => new Promise(() => {}),
+};
+for (const [name, answer] of Object.entries(NO_ANSWERS))
+  it(`after ${name}, the outcome is unknown and the call is not repeated`, async () =>
+    assert.deepEqual(await byHttp(answer), ["unknown", 1]));
+
+it("by channel, the same holds for a connection that ends while the call runs", async () => {
+  const world = new LiveWorld();
+  world.workMs = () => 1000;
+  world.later(500, () => {
+    world.connection = {};
+    world.listeners.error[0]();
+  });
+  assert.deepEqual([(await errorOf(world, world.api)).outcome, world.requests.length], ["unknown", 1]);
+});
+
+it("by HTTP, followers of one live result with different tokens each get their own", async () => {
+  const world = new LiveWorld();
+  let user;
+  const fetch = async (url, { headers }) => {
+    const unread = [Buffer.from("event: next\ndata: true\n\n")];
+    const read = () => (unread.length ? Promise.resolve({ value: unread.pop() }) : new Promise(() => {}));
+    return { ok: true, body: { getReader: () => ({ read }) }, text: async () => JSON.stringify(headers.authorization) };
+  };
+  const api = world.client.createHttpClient("/api", { fetch, token: () => user });
+  for (user of ["ann", "eve"]) {
+    const first = api.live("board/mine").next();
+    await world.pass(1000);
+    assert.equal((await first).value, `Bearer ${user}`);
+  }
+});
