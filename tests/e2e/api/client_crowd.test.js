@@ -1,5 +1,4 @@
 // Twelve generated clients write on a line with 80 ms of delay, and the service's record bears out what each was told.
-// @slow 5,000 calls in Node.js, and as many in Chromium
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -1,5 +1,5 @@
 // The generated client behaves alike by channel and by fetch: results, errors, fields, and restarts (F-265).
-// @slow takes much CPU; generated_client tests the client in the gate
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

@@ -1,5 +1,6 @@
 // The generated client's side of an upload (F-5817), and its fieldIssues (F-5818). A small server plays the HTTP API
 // and Beamgate.Files, so that a test can hold or refuse each step.
+// @quick
 "use strict";
 const assert = require("node:assert/strict");
 const { File } = require("node:buffer");

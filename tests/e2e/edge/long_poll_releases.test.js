@@ -1,5 +1,4 @@
 // Long polling beside a gateway of the last release, and in an upgrade from it and back.
-// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
