@@ -1,4 +1,4 @@
-// Nodes with tests/data/exposed/board.ex, a gateway and its clients. Each of the three is of "now" or of the last release.
+// Nodes with tests/data/exposed/board.ex, a gateway and its clients. Each is of "now" or of the last release.
 "use strict";
 const { exec } = require("node:child_process");
 const { randomUUID } = require("node:crypto");
