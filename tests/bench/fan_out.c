@@ -132,12 +132,13 @@ static struct audience group;
 static struct member places[MEMBERS_MAX];
 
 static void join_group(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
-                       struct slice topic)
+                       struct slice topic, struct slice join_assigns)
 {
     (void)ctx;
     (void)config;
     (void)who;
     (void)topic;
+    (void)join_assigns;
     audience_join(&group, &places[group.count], channel);
 }
 

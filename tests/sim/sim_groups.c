@@ -379,7 +379,7 @@ static void join(struct groups *w, uint32_t gateway, uint32_t user, uint32_t gro
     struct slice topic = c->group ? SLICE_LIT("room:g1") : SLICE_LIT("room:g0");
     bool may = watch->joining(watch->ctx, c->process, &config, &who, topic, &reason);
     sim_rule(w->s, may, "the join is refused: %.*s", (int)reason.len, (const char *)reason.data);
-    watch->joined(watch->ctx, c->process, &config, &who, topic);
+    watch->joined(watch->ctx, c->process, &config, &who, topic, SLICE_NONE);
     buf_fini(&reason);
     hear(w, c);
 }

@@ -272,13 +272,16 @@ describe("a health check", { concurrency: true }, () => {
     await conn.close();
   });
 
-  it("finds a join function without a node, and one that its node lacks", async () => {
-    const join = "join_module: Rooms, join_function: enter, join_nodes: [rooms@127.0.0.1]";
+  it("finds a join function without a node, and a join or leave function that its node lacks", async () => {
+    const join = "join_module: Rooms, join_function: enter, leave_function: leave, join_nodes: [rooms@127.0.0.1]";
     const gateway = await start("joining", { sockets: `  - {path: /rooms, channels: [{topic: "*", ${join}}]}\n` });
     await shows(gateway, "socket_function", /^error: No node of Rooms.enter is connected.* Start rooms@127\.0\.0\.1/);
     const rooms = await run.beam("rooms");
     await shows(gateway, "socket_function", /^error: Rooms.enter is missing on rooms@127\.0\.0\.1/);
-    await rooms.run("defmodule Rooms do def enter(_, _, _), do: {:ok, %{}} end; :ok");
+    const deploy = (leave) => rooms.run(`defmodule Rooms do def enter(_, _, _), do: {:ok, %{}}; ${leave} end; :ok`);
+    await deploy("def leave(_reason, _socket), do: :ok");
+    await shows(gateway, "socket_function", /^error: The leave function Rooms.leave\/3 is missing on rooms@/);
+    await deploy("def leave(_topic, _reason, _assigns), do: :ok");
     await shows(gateway, "socket_function");
   });
 

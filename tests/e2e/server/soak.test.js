@@ -20,6 +20,7 @@ const { visitApplication } = require("../support/soak/soak_hosted");
 const { callByHttp } = require("../support/soak/soak_http");
 const { kindsFor } = require("../support/soak/soak_kinds");
 const { describe } = require("../support/soak/soak_ledger");
+const { Seats } = require("../support/soak/soak_seats");
 const { visitWithSessions } = require("../support/soak/soak_sessions");
 const { World, metricsOf } = require("../support/soak/soak_world");
 const { visitAsStrangers } = require("../support/strangers");
@@ -37,14 +38,14 @@ const KEPT = ["client_addresses", "rate_limit_values", "page_connections", "asse
 const HELD = ["requests_in_flight", "client_connected", "client_buffered_bytes", "link_calls", "link_unsent_bytes"];
 
 // Returns the clients that are left when all has happened.
-async function shake(world, newRandom) {
+async function shake(world, seats, newRandom) {
   const { ledger, gateways, gaps } = world;
   const end = Date.now() + (SECONDS / ROUNDS) * 1000;
   const hosted = { frames: 0, moved: 0, closed: 0, sessionCalls: 0 };
   const files = { uploads: 0, downloads: 0 };
   const hasFiles = () => files.uploads > 0 && files.downloads > 0;
   const hasAllHappened = () => !world.events.missing.size && gaps.hasHadAll() && hosted.frames > 0 && hosted.sessionCalls > 0;
-  const over = () => world.hasEnded || (hasAllHappened() && hasFiles() && Date.now() > end);
+  const over = () => world.hasEnded || (hasAllHappened() && hasFiles() && seats.shown > 0 && Date.now() > end);
   world.events = new Events(world, over);
   const clients = Array.from({ length: 12 }, (_, i) => new Client(ledger, newRandom(), `u${i >> 1}`));
   const strangers = async (gateway, i) => {
@@ -64,6 +65,7 @@ async function shake(world, newRandom) {
     gaps: [gaps.live(Array.from({ length: 4 }, newRandom), over, SECONDS > 0)],
     sessions: ["websocket", "longpoll"].map((transport) => visitWithSessions(world, hosted, transport, newRandom(), over)),
     files: ["ada", "bob"].map((name) => transferFiles(world, files, name, newRandom(), over)),
+    seats: ["sam", "sue"].map((user) => seats.visit(user, newRandom(), over)),
   };
   world.busy = new Set(Object.keys(parts));
   await Promise.all(Object.entries(parts).map(([name, all]) => Promise.all(all).then(() => world.busy.delete(name))));
@@ -119,7 +121,8 @@ async function round(world) {
   let randoms = 0;
   const newRandom = () => random(world.seed * 1000 + randoms++);
   const atStart = await Promise.all(gateways.map((gateway) => metricsOf(gateway, "gauge")));
-  const clients = await shake(world, newRandom);
+  const seats = new Seats(ledger);
+  const clients = await shake(world, seats, newRandom);
   world.noteProgress("all has happened");
 
   for (const client of clients) if (client.hasToken || client.isSentAway) await client.leave();
@@ -147,6 +150,7 @@ async function round(world) {
     assert.ok(lost.length <= counted, `${counted} losses were counted, but these have not run:\n${lost.map(describe).join("\n")}`);
   }
   await Promise.all(gateways.map((gateway) => gateway.stop()));
+  seats.assertFreed();
   assert.deepEqual(ledger.surplusRuns().slice(0, 10), []);
 }
 

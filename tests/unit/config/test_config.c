@@ -394,6 +394,18 @@ static void a_channel_that_can_serve_nobody_is_a_warning(void **state)
     config_free(c);
 }
 
+/* T-9801 */
+static void an_unknown_placeholder_in_a_meta_is_a_warning(void **state)
+{
+    (void)state;
+    struct server_config *c = config_parse(
+        "F", SLICE_LIT("listen: {port: 1}\nsockets: [{path: /s, user_id_param: u, channels: [{topic: a}]}]\n"
+                       "presence: [{module: P, pubsub: S, topics: [b], meta: {n: 1, r: \"{roles}\"}}]\n"), &report);
+    assert_non_null(c);
+    assert_non_null(strstr(report_text(), "F:3: warning: presence[0].meta: clients get {roles} as it stands"));
+    config_free(c);
+}
+
 static void names_are_written_as_an_elixir_developer_writes_them(void **state)
 {
     (void)state;
@@ -909,6 +921,7 @@ int main(void)
         TEST(what_the_file_says_is_what_the_struct_holds),
         TEST(nodes_may_have_ipv6_addresses),
         TEST(a_channel_that_can_serve_nobody_is_a_warning),
+        TEST(an_unknown_placeholder_in_a_meta_is_a_warning),
         TEST(names_are_written_as_an_elixir_developer_writes_them),
         TEST(a_missing_file_is_told_by_its_name),
         TEST(options_of_the_command_line_win_and_are_checked_too),

@@ -177,12 +177,13 @@ static struct {
 } group;
 
 static void on_group_joined(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
-                            struct slice topic)
+                            struct slice topic, struct slice join_assigns)
 {
     (void)ctx;
     (void)config;
     (void)who;
     (void)topic;
+    (void)join_assigns;
     audience_join(&group.members, &group.places[group.members.count], channel);
 }
 
@@ -434,12 +435,13 @@ static bool on_joining(void *ctx, handle_t channel, const struct channel_config 
 }
 
 static void on_joined(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
-                      struct slice topic)
+                      struct slice topic, struct slice join_assigns)
 {
     (void)ctx;
     (void)channel;
     (void)config;
     (void)who;
+    (void)join_assigns;
     assert_true(slice_is(topic, "room:\"a\""));
     strcat(seen, "joined ");
 }

@@ -42,8 +42,9 @@ static bool on_joining(void *ctx, handle_t channel, const struct channel_config 
 }
 
 static void on_joined(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
-                      struct slice topic)
+                      struct slice topic, struct slice join_assigns)
 {
+    (void)join_assigns;
     (void)ctx, (void)config, (void)who;
     struct member *place = world.places;
     world.joined_last = channel;

@@ -54,6 +54,14 @@ const socket = (nodes) => ({
       history: { size: 100 },
       relay: { group: "{topic_rest}", create: "public" },
     },
+    {
+      topic: "seat:*",
+      join_module: "SoakService",
+      join_function: "take_seat",
+      leave_function: "free_seat",
+      join_nodes: nodes,
+      join_timeout_ms: MINUTE_MS,
+    },
     yaml.load(CHANNEL),
   ].map(withAllFunctions),
 });
@@ -129,7 +137,12 @@ const clusterSettings = (place) => ({
   ],
   pubsub: { names: ["MyApp.PubSub"], nodes: [place.steadyNode] },
   presence: [
-    { module: "TestApp.Presence", pubsub: "TestApp.PubSub", topics: ["club:*"], meta: { device: "{device_id}" } },
+    {
+      module: "TestApp.Presence",
+      pubsub: "TestApp.PubSub",
+      topics: ["club:*", "seat:*"],
+      meta: { device: "{device_id}", seat: "{join.seat}" },
+    },
   ],
 });
 
