@@ -32,7 +32,7 @@ function consoleSocket() {
 
 const client =
   fs.existsSync(PHOENIX_JS) && !process.env.DEMO_WITHOUT_NPM
-    ? { name: "phoenix.js", file: PHOENIX_JS, Socket: require("phoenix").Socket }
-    : { name: "the console's client (phoenix.js needs npm)", file: CONSOLE_JS, Socket: consoleSocket() };
+    ? { name: "phoenix.js", Socket: require("phoenix").Socket }
+    : { name: "the console's client (phoenix.js needs npm)", Socket: consoleSocket() };
 
 module.exports = { ...client, WebSocket };

@@ -8,7 +8,7 @@ const crypto = require("node:crypto");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
-const { Socket, WebSocket, file: PHOENIX_JS, name: CLIENT } = require("./client");
+const { Socket, WebSocket, name: CLIENT } = require("./client");
 const { deploy } = require("./demo_deploy");
 const { followVotes } = require("./demo_live");
 const { BINARY, BeamNode, Child, ROOT, eventually, freePort, httpGet, within } = require("../../tests/e2e/harness");
@@ -66,7 +66,7 @@ async function configFile() {
   const port = (await isFree(PORT)) ? PORT : await freePort();
   if (port !== PORT) say(`gateway     port ${PORT} is taken, so it gets ${port}`);
   const admin = (await isFree(ADMIN_PORT)) ? ADMIN_PORT : await freePort();
-  fs.writeFileSync(file, text.replace("@PORT@", port).replace("@ADMIN_PORT@", admin).replace("@PHOENIX_JS@", PHOENIX_JS));
+  fs.writeFileSync(file, text.replace("@PORT@", port).replace("@ADMIN_PORT@", admin));
   return { file, port, admin };
 }
 

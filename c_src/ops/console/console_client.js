@@ -1,7 +1,7 @@
 // The part of the phoenix.js interface that the console page uses, for gateways that are not given the real one
 // (console_phoenix_js). One difference is meant: it knows only the V2 text serializer and the WebSocket.
 var Phoenix = (() => {
-  const HEARTBEAT_MS = 30000, TIMEOUT_MS = 10000, RETRY_MS = [10, 50, 100, 250, 500, 1000, 2000, 5000];
+  const HEARTBEAT_MS = 30000, TIMEOUT_MS = 10000, REJOIN_MS = 1000, RETRY_MS = [10, 50, 100, 250, 500, 1000, 2000, 5000];
 
   class Push {
     constructor(channel, event, payload, timeout = TIMEOUT_MS) {
@@ -36,10 +36,18 @@ var Phoenix = (() => {
       this.joinPush = new Push(this, "phx_join", this.params);
       this.joinPush.receive("ok", () => { this.state = "joined"; this.buffer.splice(0).forEach(push => push.send()); });
       this.joinPush.receive("error", () => { this.state = "errored"; });
+      this.joinPush.receive("timeout", () => this.rejoinSoon());
       this.rejoin();
       return this.joinPush;
     }
+    rejoinSoon() {
+      this.state = "errored";
+      clearTimeout(this.rejoinTimer);
+      this.rejoinTimer = setTimeout(() => this.rejoin(), REJOIN_MS);
+    }
+    // A second join on one connection would end the streams of the first, and nobody would be told.
     rejoin() {
+      clearTimeout(this.rejoinTimer);
       this.state = "joining";
       if (this.socket.isConnected()) this.joinPush.send();
     }
@@ -55,10 +63,7 @@ var Phoenix = (() => {
     trigger(event, payload) {
       if (event === "phx_close") this.state = "closed";
       for (const binding of this.bindings) if (binding.event === event) binding.callback(payload);
-      if (event === "phx_error") {
-        this.state = "errored";
-        if (this.socket.isConnected()) setTimeout(() => this.rejoin(), 1000);
-      }
+      if (event === "phx_error") this.rejoinSoon();
     }
   }
 
@@ -90,13 +95,23 @@ var Phoenix = (() => {
       const conn = this.conn = new this.transport(this.url());
       conn.onopen = () => {
         this.tries = 0;
-        this.beat = setInterval(() => this.write([null, this.nextRef(), "phoenix", "heartbeat", {}]), HEARTBEAT_MS);
+        this.isSilent = false;
+        this.beat = setInterval(() => this.heartbeat(conn), HEARTBEAT_MS);
         this.channels.filter(c => c.joinPush).forEach(c => c.rejoin());
         this.fire("open");
       };
       conn.onerror = error => this.fire("error", error);
       conn.onmessage = event => this.decode(event.data, message => this.receive(message));
       conn.onclose = event => this.lost(conn, event);
+    }
+    // A connection can die without a close, as when a laptop changes its network.
+    heartbeat(conn) {
+      if (this.isSilent) {
+        conn.close();
+        return this.lost(conn, {});
+      }
+      this.isSilent = true;
+      this.write([null, this.nextRef(), "phoenix", "heartbeat", {}]);
     }
     lost(conn, event) {
       if (conn !== this.conn) return;
@@ -117,6 +132,7 @@ var Phoenix = (() => {
     }
     receive(message) {
       const {join_ref: joinRef, ref, topic, event, payload} = message;
+      this.isSilent = false;
       this.fire("message", message);
       if (event === "phx_reply") {
         const push = this.replies.get(ref);

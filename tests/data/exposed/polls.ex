@@ -48,6 +48,14 @@ defmodule Polls do
   @expose allow: {:role, ["admin"]}, response_type: :none
   def recount, do: :ok
 
+  @spec remind(String.t()) :: :ok
+  @expose allow: :any_authenticated, response_type: :none
+  def remind(voter), do: IO.puts("reminded #{voter}")
+
+  @spec amend(String.t() | nil, integer | nil, boolean | nil) :: String.t()
+  @expose allow: :any_authenticated
+  def amend(title, seats, secret), do: inspect({title, seats, secret})
+
   @spec await_the_end_of_the_election() :: :ok
   @expose allow: :any_authenticated, response_type: :async, timeout: 300_000
   def await_the_end_of_the_election do

@@ -1,12 +1,12 @@
 // The console page in headless Chromium: a person joins a topic, finds a function, fills in its arguments and reads the
-// result; on the port for operators there are also live figures and functions that were refused. phoenix.js runs in the
-// browser.
+// result; on the port for operators there are also live figures and functions that were refused. The page has the
+// client that users get by default.
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { Run, atLast, config, eventually, freePort } = require("../harness");
+const { ROOT, Run, atLast, config, eventually, freePort } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 
 
@@ -75,15 +75,19 @@ async function copied(button) {
 }
 
 describe("the console page", needsBrowser, () => {
-  it("loads with phoenix.js from the gateway", async () => {
+  it("loads with its client from the gateway", async () => {
     const response = await page.goto(`http://127.0.0.1:${gateway.port}/`);
     assert.equal(response.status(), 200);
     assert.match(response.headers()["content-type"], /text\/html/);
     assert.equal(await page.evaluate(() => typeof window.Phoenix.Socket), "function");
   });
 
-  it("phoenix.js knows there who is present (T-001, T-002)", async () => {
-    await page.evaluate(async () => {
+  it("phoenix.js knows there who is present (T-001, T-002)", async (t) => {
+    const other = await context.newPage();
+    t.after(() => other.close());
+    await other.goto(`http://127.0.0.1:${gateway.port}/health`);
+    await other.addScriptTag({ path: `${ROOT}/node_modules/phoenix/priv/static/phoenix.min.js` });
+    await other.evaluate(async () => {
       const enter = (user_id) => {
         const socket = new window.Phoenix.Socket("/socket", { params: { user_id } });
         const channel = socket.channel("club:1");

@@ -1,6 +1,5 @@
 // The console sends what its form says, and shows what the gateway answers (O-165). It runs in headless Chromium,
 // behind the admin password and with two sockets, on its own client and on the real phoenix.js.
-// @slow Chromium takes much CPU; `browser` tests the console in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");
@@ -9,7 +8,7 @@ const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { ROOT, Run, atLast, eventually, freePort, httpGet } = require("../harness");
+const { ROOT, Run, atLast, ctl, eventually, freePort, httpGet } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { awaitTypes } = require("../support/descriptions");
 const { SECRET, jwt, startLine } = require("../support/till");
@@ -53,7 +52,7 @@ async function press(button, words) {
   return card;
 }
 
-async function startGateway({ path = "/socket", password = PASSWORD } = {}) {
+async function startGateway({ path = "/socket", password = PASSWORD, more = "" } = {}) {
   fs.writeFileSync(`${run.dir}/admin_token`, password, { mode: 0o600 });
   gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
@@ -66,7 +65,8 @@ sockets:
   - path: /tokens
     auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}]
     channels: [{topic: "api:*", functions: ["*/*"]}]
-services: [{service: polls, nodes: [polls@127.0.0.1], module: Polls, function: get_config}]`);
+services: [{service: polls, nodes: [polls@127.0.0.1], module: Polls, function: get_config}]
+${more}`);
   await awaitTypes(gateway); // The page draws its forms anew when the descriptions arrive.
 }
 
@@ -78,6 +78,22 @@ async function stopGateway() {
 async function restart(changes) {
   await stopGateway();
   await startGateway(changes);
+}
+
+async function followVotes() {
+  await node.run("Polls.set(0)");
+  await choose("count");
+  return press("follow", "following");
+}
+
+async function showsVotes(card, votes) {
+  await eventually(async () => (await pieces(card)).at(-1) === `${votes}`, `the card shows ${votes}`);
+  await card.getByText("not current").waitFor({ state: "hidden" });
+}
+
+async function stopFollowing(card) {
+  await card.getByRole("button", { name: "Stop" }).click();
+  await hasFollowers("0");
 }
 
 // Counts the page's layouts from now on.
@@ -207,6 +223,41 @@ for (const [name, script] of Object.entries(SCRIPTS))
       assert.equal(await card.getAttribute("data-state"), "ended");
       await hasFollowers("0");
     });
+
+    it("follows a result through a call during a reconnect", async () => {
+      const card = await followVotes();
+      // The page's own attempts fail, so only the call can connect it.
+      await page.evaluate("socket.connect = () => {}; null");
+      line.cut();
+      await card.getByText("not current").waitFor();
+      await choose("vote");
+      await press("send", "ok");
+      await showsVotes(card, 1);
+      await stopFollowing(card);
+    });
+
+    it("follows a result through a quick restart and ctl upgrade, with one join on each connection", async (t) => {
+      const card = await followVotes();
+      const joins = [];
+      const countJoins = (socket) => {
+        const index = joins.push(0) - 1;
+        socket.on("framesent", ({ payload }) => (joins[index] += payload.includes('"phx_join"')));
+      };
+      page.on("websocket", countJoins);
+      t.after(() => page.off("websocket", countJoins) && restart());
+      const upgrade = async () => assert.equal((await ctl(gateway, "upgrade")).code, 0);
+      let votes = 0;
+      for (const change of [() => restart({ more: "workers: 1" }), upgrade, upgrade]) {
+        await change();
+        // The first count may come from the call that follows a join, but the second needs a notice.
+        for (let i = 0; i < 2; i++) {
+          await node.run(`Polls.set(${++votes})`);
+          await showsVotes(card, votes);
+        }
+      }
+      assert.equal(Math.max(...joins), 1);
+      await stopFollowing(card);
+    });
   });
 
 describe("the console's form and views", needsBrowser, () => {
@@ -252,6 +303,7 @@ describe("the console's form and views", needsBrowser, () => {
     assert.ok((await layouts()) < 30, `${await layouts()} layouts beyond those of the time`);
     const shown = await pieces(card);
     assert.deepEqual([shown.length, shown[0], shown.at(-1)], [500, "1501", "2000"]);
+    await card.getByText("Only the last 500 of 2000 are shown").waitFor();
 
     await choose("flood", { count: "5000" });
     const endless = await press("send", "\\d+ pieces");
@@ -322,6 +374,36 @@ describe("the console's form and views", needsBrowser, () => {
       await at("send").click();
       assert.match(await complaint(name), /too large/);
     }
+  });
+
+  it("sends null where the type has it, and the word in quotes as a text", async () => {
+    const sent = async () => (await press("send", "ok")).locator("details").first().textContent();
+    await choose("amend", { title: "null", seats: "null" });
+    await at("arg-secret").selectOption("null");
+    assert.match(await sent(), /\{ "title": null, "seats": null, "secret": null \}/);
+    await at("arg-title").fill('"null"');
+    assert.match(await sent(), /"title": "null"/);
+  });
+
+  it("shows a none call without its argument as failed, and copies a command with its roles", async () => {
+    await choose("remind");
+    const card = await press("send", "(failed|accepted, but it cannot run without voter)");
+    assert.equal(await card.getAttribute("data-state"), "failed");
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await at("param-roles").fill("clerk,admin");
+    await choose("recount");
+    await at("copy-ctl").click();
+    const command = "beamgate ctl call polls recount '{}' --user=console --roles='clerk,admin'";
+    await eventually(async () => (await page.evaluate("navigator.clipboard.readText()")) === command, "the command");
+    await at("param-roles").fill("");
+  });
+
+  it("opens with the password in its address, and with an unknown view", async () => {
+    const other = await browser.newPage();
+    other.on("pageerror", (error) => errors.push(error.message));
+    await other.goto(`http://me:${encodeURIComponent(PASSWORD)}@127.0.0.1:${admin}/#view=gone`);
+    await other.getByTestId("table-nodes").waitFor({ timeout: atLast(15000) });
+    await other.close();
   });
 
   it("keeps the socket and its token when the page is loaded again", async () => {

@@ -35,7 +35,6 @@ pull:
 
 console:
   enabled: true
-  phoenix_js: "@ROOT@/node_modules/phoenix/priv/static/phoenix.min.js"
 
 log:
   level: info
