@@ -1,6 +1,5 @@
 // Acknowledged calls wait for a node that restarts and boots, keep their order, and say what they waited for (E-174 to
 // E-176, O-170).
-// @slow the soak has a node that boots slowly in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -9,6 +8,7 @@ const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { BeamNode, ROOT, Run, ctl, eventually, httpGet, freePort } = require("../harness");
 const { Conn } = require("../client");
+const { write: writeFile } = require("../support/manual");
 
 const settings = (adminPort, more) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1,
   reconnect_max_ms: 200}
@@ -34,16 +34,24 @@ function startInBootScript() {
   node = run.add(new BeamNode("notes", "elixir", [...args, ...flags], { env: run.env, cwd: run.dir }));
 }
 
-function startByMix(words, env = {}) {
-  const project = `defmodule Held.MixProject do
+const project = (name, options, application = "") => `defmodule ${name}.MixProject do
   use Mix.Project
-  def project, do: [app: :held, version: "0.1.0", prune_code_paths: false, aliases: [bare: "run --no-start"]]
-  def application, do: [mod: {SlowBoot, "gate"}]
+  def project, do: [version: "0.1.0", prune_code_paths: false, ${options}]
+  def application, do: [${application}]
 end`;
-  fs.writeFileSync(file("mix.exs"), project);
+
+// The project `held` starts when the gate opens. In the umbrella, `early` starts before it.
+function startByMix(command, { isUmbrella = false, needsRepo = false } = {}) {
+  const held = (more) => project("Held", `app: :held, ${more}`, 'mod: {SlowBoot, "gate"}');
+  if (isUmbrella) {
+    writeFile(run.dir, "mix.exs", project("Umbrella", 'apps_path: "apps"'));
+    writeFile(run.dir, "apps/early/mix.exs", project("Early", "app: :early"));
+    writeFile(run.dir, "apps/held/mix.exs", held("deps: [{:early, in_umbrella: true}]"));
+  } else writeFile(run.dir, "mix.exs", held('aliases: [bare: "run --no-start"]'));
+  const [program, ...words] = command.split(" ");
   const flags = ["--name", "notes@127.0.0.1", "--erl", `-start_epmd false +S 2 +sbwt none -pa ${ROOT}/build/erl`];
-  const args = [...flags, "-S", "mix", ...words, "-e", "TestNode.main()"];
-  node = run.add(new BeamNode("notes", "elixir", args, { env: { ...run.env, ...env }, cwd: run.dir }));
+  const env = { ...run.env, ...(needsRepo && { NOTES_NEED_REPO: "1" }) };
+  node = run.add(new BeamNode("notes", program, [...flags, ...words], { env, cwd: run.dir }));
 }
 
 async function waited(kind, at = gateway) {
@@ -210,23 +218,34 @@ it("a read passes writes that catch up, and health tells of those that their nod
   for (const write of writers) await eventually(() => write("read", 0), "the node is back");
 });
 
-it("writes wait until Mix has started its project", async () => {
-  await writeWithoutNode("hal", [2]);
-  startByMix(["run"], { NOTES_NEED_REPO: "1" });
-  await node.waitLine(/Generated held app/);
-  await Promise.all([gateway, withWorkers].map((each) => callsWaitForBoot(each, 1)));
-  fs.writeFileSync(file("gate"), "");
-  await eventually(() => notesOf("hal").length === 2, "both writes have run");
-});
+for (const [user, command, isUmbrella] of [
+  ["hal", "elixir -S mix run --no-halt"],
+  ["ike", "iex -S mix"],
+  ["jo", "elixir -S mix run --no-halt", true],
+]) {
+  it(`writes wait until Mix has started its ${isUmbrella ? "umbrella" : "project"}: ${command}`, async () => {
+    await writeWithoutNode(user, [2]);
+    startByMix(command, { isUmbrella, needsRepo: true });
+    await node.waitLine(/^waits for gate/);
+    await Promise.all([gateway, withWorkers].map((each) => callsWaitForBoot(each, 1)));
+    fs.writeFileSync(file("gate"), "");
+    await eventually(() => notesOf(user).length === 2, "both writes have run");
+  });
+}
 
-it("no write waits for a project that Mix will not start", async () => {
-  await loseNode(gateway);
-  startByMix(["bare"]);
-  await node.waitLine(/=> ready/);
-  const earlier = await waited("boot");
-  await eventually(() => byHttp(gateway, "ida")("none", 2), "the write is sent");
-  assert.ok((await waited("boot")) - earlier < 29, "it was sent only at its deadline");
-});
+for (const [command, isUmbrella] of [
+  ["elixir -S mix bare --no-halt"],
+  ["iex -S mix compile"],
+  ["elixir -S mix do compile + eval Application.start(:early);Process.sleep(:infinity)", true],
+]) {
+  it(`no write waits for an application that Mix will not start: ${command}`, async () => {
+    await loseNode(gateway);
+    startByMix(command, { isUmbrella });
+    const earlier = await waited("boot");
+    await eventually(() => byHttp(gateway, "ida")("none", 2), "the write is sent");
+    assert.ok((await waited("boot")) - earlier < 29, "it was sent only at its deadline");
+  });
+}
 
 it("a stop does not wait long for a service that is down, and counts the call as lost", async () => {
   const write = await byChannel(gateway, "ed");

@@ -18,6 +18,7 @@ defmodule SlowBoot do
 
   # The callback of an application that starts when the file exists.
   def start(_type, gate) do
+    IO.puts("waits for #{gate}")
     await(gate)
     Agent.start_link(fn -> nil end, name: SlowBoot.Repo)
   end

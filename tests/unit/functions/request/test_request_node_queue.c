@@ -576,6 +576,19 @@ static void a_clients_sync_calls_wait_for_a_short_boot(void **state)
     assert_int_equal(fake_waited_us(&world, "boot"), 2000000);
 }
 
+static void they_also_wait_while_mix_starts_its_project(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    boots_at_age(0);
+    states[0].rank = NODE_RANK_STARTING;
+    ask_sync(1);
+    running_are("");
+    states[0].is_booting = false;
+    gateway_links_changed(world.gw);
+    running_are("1");
+}
+
 static void a_node_that_is_ten_seconds_old_gets_them(void **state)
 {
     (void)state;
@@ -988,6 +1001,7 @@ int main(void)
         RIG_TEST(an_http_caller_is_acknowledged_when_its_call_is_sent),
         RIG_TEST(an_http_caller_hears_that_its_call_is_given_up),
         cmocka_unit_test_setup_teardown(a_clients_sync_calls_wait_for_a_short_boot, setup_with_limits, rig_teardown),
+        cmocka_unit_test_setup_teardown(they_also_wait_while_mix_starts_its_project, setup_with_limits, rig_teardown),
         cmocka_unit_test_setup_teardown(a_node_that_is_ten_seconds_old_gets_them, setup_with_limits, rig_teardown),
         cmocka_unit_test_setup_teardown(a_node_whose_clock_is_ahead_holds_a_call_for_ten_seconds, setup_with_limits,
                                         rig_teardown),
