@@ -2,7 +2,7 @@
  * limit.h: the one table of what a client may cost: every limit with its option, its counter and what happens at it.
  * Whoever finds a limit reached asks limit_refuse(), which counts, logs and says whether to act; so all limits have a
  * counter, a log line and a dry run, and nobody decides for himself. The console and health name the same setting
- * (O-2500). docs/limits-reference.md has a row for each (test_limit checks it).
+ * (O-2500). docs/reference/limits.md has a row for each (test_limit checks it).
  */
 #ifndef BEAMGATE_LIMIT_H
 #define BEAMGATE_LIMIT_H

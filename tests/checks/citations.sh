@@ -1,7 +1,7 @@
 #!/bin/sh
 # Every number of the contract that code, tests or documents cite must have an entry in docs/internals/spec. An entry is
 # the number in bold, in a heading, at the start of a table row, or inside a range such as C-42..C-44 there.
-# Every metric must have a row in docs/reference/counters.md, docs/metrics.md or docs/limits-reference.md.
+# Every metric must have a row in docs/reference/counters.md, docs/reference/metrics.md or docs/reference/limits.md.
 # Every promise of tests/data/promises.txt must name tests that exist.
 # pages.js checks links, and the pages for users. fixed_limits.js checks the numbers of the fixed limits.
 # log_causes.js checks that each error in the log has a reason or a hint.
@@ -25,7 +25,7 @@ for n in $(missing "$cited" "$entries"); do
     bad=1
 done
 for m in $(sed -n 's/^ *X([A-Z_]*, "\([a-z_]*\)".*/\1/p' include/base/metrics.h); do
-    grep -q "^|.*\`$m\`" docs/reference/counters.md docs/metrics.md docs/limits-reference.md && continue
+    grep -q "^|.*\`$m\`" docs/reference/counters.md docs/reference/metrics.md docs/reference/limits.md && continue
     echo "the metric $m has no row in docs/reference/counters.md"
     bad=1
 done

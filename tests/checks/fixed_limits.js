@@ -78,9 +78,9 @@ const NAMES = [
   `${KiB("include/codec/http/http_reply.h", "HTTP_REPLY_HEAD_MAX")} for the headers of a page`,
 ];
 
-const further = read("docs/limits-reference.md").split("\n## Further limits")[1].split("\n## ")[0];
+const further = read("docs/reference/limits.md").split("\n## Further limits")[1].split("\n## ")[0];
 const namesIn = {
-  "docs/limits-reference.md": further.matchAll(/^\| ([^|]*\d[^|]*) \|/gm),
+  "docs/reference/limits.md": further.matchAll(/^\| ([^|]*\d[^|]*) \|/gm),
   "include/base/limit.h": read("include/base/limit.h").split("define LIMIT_OTHER_ROWS")[1]
     .matchAll(/X\(\w+, \w+, "([^"]*\d[^"]*)"/g),
 };

@@ -341,7 +341,7 @@ describe("clients of make demo", () => {
     const { body } = await httpGet(admin, "/metrics");
     const served = [...body.matchAll(/^# TYPE beamgate_(\w+)/gm)].map((m) => m[1]);
     const isServed = (row) => !/not in Prometheus|only with (workers|applications)/.test(row);
-    const rows = (read("metrics.md") + read("reference/counters.md")).match(/^\| `.*/gm).filter(isServed);
+    const rows = (read("reference/metrics.md") + read("reference/counters.md")).match(/^\| `.*/gm).filter(isServed);
     const cells = rows.map((row) => row.split("|")[1].replace(/\(.*\)/, ""));
     const listed = cells.flatMap((cell) => [...cell.matchAll(/`(\w+)[`{]/g)].map((m) => m[1]));
     assert.deepEqual(served.filter((name) => !listed.includes(name)), []);

@@ -59,7 +59,7 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
 static void every_limit_has_its_row_in_the_manual(void **state)
 {
     (void)state;
-    const char *text = file_text("docs/limits-reference.md");
+    const char *text = file_text("docs/reference/limits.md");
     for (unsigned i = 0; i < LIMIT_COUNT; i++) {
         char begin[128], end[128];
         struct config_option o;
@@ -68,7 +68,7 @@ static void every_limit_has_its_row_in_the_manual(void **state)
         snprintf(end, sizeof(end), "| `%s` |\n", metric_name[limit_rows[i].counter]);
         const char *row = strstr(text, begin), *tail = row ? strstr(row + 1, end) : NULL;
         if (!row || !tail || memchr(row + 1, '\n', (size_t)(tail - row - 1)))
-            fail_msg("docs/limits-reference.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
+            fail_msg("docs/reference/limits.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
                      metric_name[limit_rows[i].counter]);
     }
 }
@@ -101,10 +101,10 @@ static void every_limit_counts_for_itself_and_refuses_unless_it_runs_dry(void **
 static void every_other_limit_is_in_the_manual(void **state)
 {
     (void)state;
-    const char *text = file_text("docs/limits-reference.md");
+    const char *text = file_text("docs/reference/limits.md");
     for (unsigned i = LIMIT_COUNT + 1; i < LIMIT_END; i++)
         if (!strstr(text, limit_rows[i].option))
-            fail_msg("docs/limits-reference.md lacks \"%s\"", limit_rows[i].option);
+            fail_msg("docs/reference/limits.md lacks \"%s\"", limit_rows[i].option);
 }
 
 static void refuse_addresses(enum limit which, const char *format, unsigned count)
