@@ -1,6 +1,6 @@
 /*
  * observer_shell.c: what a person asks from a shell about the things that Observer shows: memory, statistics, and the
- * objects of tables (S-008). Tables are read in one turn of the loop, so only small ones can be.
+ * objects of tables (S-1008). Tables are read in one turn of the loop, so only small ones can be.
  */
 #include "observer_internal.h"
 

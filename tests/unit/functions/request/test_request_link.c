@@ -137,7 +137,7 @@ static void a_connection_that_fails_ends_the_wait(void **state)
         fake_request(w, "1", ASK("f"));
         w->coming = NULL;
         gateway_links_changed(w->gw);
-        if (strstr(functions[i], ":none")) /* E-9514: it waits for any node. */
+        if (strstr(functions[i], ":none")) /* E-1514: it waits for any node. */
             timers_run(&w->timers, w->timers.now_us + 30000000, 0);
         assert_int_equal(gateway_in_flight(w->gw), 0);
     }
