@@ -169,7 +169,9 @@ class HttpExchange {
     if (isCutOff) return this.errorOfEvent(error);
     const outcome = status < 500 || error.can_retry ? "not_run" : "unknown";
     const retryAfterMs = (status === 429 && Number(headers.get("retry-after")) * 1000) || undefined;
-    return errorOfAnswer({ outcome, ...error, error: error.message, retryAfterMs }, this.request, this.id);
+    const unsupported = error.code === "not_found" && !error.outcome; // The channel's `functions` lack it.
+    const answer = { outcome, unsupported, ...error, error: error.message, retryAfterMs } as const;
+    return errorOfAnswer(answer, this.request, this.id);
   }
 
   private errorOfEvent(error: HttpError) {

@@ -26,6 +26,7 @@ export interface GatewayResponse {
   issues?: (Omit<FieldIssue, "params"> & { path: string; params?: FieldIssue["params"] })[];
   outcome?: Outcome;
   interrupted?: boolean;
+  unsupported?: boolean;
   started?: boolean;
   async: boolean;
   has_more: boolean;

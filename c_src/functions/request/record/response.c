@@ -58,6 +58,7 @@ void response_put_outcome(struct buf *out, const struct response *resp)
         [RUN_NEVER] = "not_run", [RUN_ANSWERED] = "answered", [RUN_UNKNOWN] = "unknown"};
     buf_printf(out, ",\"outcome\":\"%s\"", names[resp->outcome]);
     buf_puts(out, resp->is_interrupted ? ",\"interrupted\":true" : "");
+    buf_puts(out, resp->failure == FAILURE_UNSUPPORTED ? ",\"unsupported\":true" : "");
 }
 
 /* Everything before the result. */

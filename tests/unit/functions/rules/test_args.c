@@ -329,7 +329,9 @@ static void test_all_errors(void **state)
     (void)state;
     check_errors("{\"b\":[[]],\"b\":[],\"x\":1,\"\\u0078\":2,\"\\\"\":3,\"a\":\"0123456789abcdef\"}", 1000,
                  "{\"b\":[\"nested list is not supported yet\"],\"\\\"\":[\"unknown argument\"],\"x\":[\"unknown argument\"],"
-                 "\"$issues\":[{\"path\":\"b\",\"code\":\"cast\",\"message\":\"is invalid\",\"params\":{\"type\":\"array\"}}]}");
+                 "\"$issues\":[{\"path\":\"b\",\"code\":\"cast\",\"message\":\"is invalid\",\"params\":{\"type\":\"array\"}},"
+                 "{\"path\":\"\\\"\",\"code\":\"unknown\",\"message\":\"unknown argument\",\"params\":{}},"
+                 "{\"path\":\"x\",\"code\":\"unknown\",\"message\":\"unknown argument\",\"params\":{}}]}");
     check_errors("{\"a\":\"0123456789abcdef\",\"b\":[],\"$issues\":1}", 1000, "{}");
     check_errors("{\"a\":\"0123456789abcdef\"}", 100, "{\"b\":[\"missing or nil argument \\\"b\\\" in \\\"rt\\\"\"]}");
     check_errors("{\"x\":1,\"y\":1}", 40, "{\"x\":[\"unknown argument\"]}");

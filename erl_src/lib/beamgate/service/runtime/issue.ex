@@ -1,7 +1,7 @@
 defmodule Beamgate.Service.Runtime.Issue do
   @moduledoc false
-  # Gives the fault of an argument a code and parameters (E-2080). The codes and messages are Ecto's, which a Phoenix
-  # application already has in its errors.pot.
+  # Gives the fault of an argument a code and parameters (E-2080). The messages are Ecto's, which a Phoenix application
+  # already has in its errors.pot. So are all codes but "unknown".
 
   alias Beamgate.Service.Runtime.Cast
 
@@ -35,7 +35,11 @@ defmodule Beamgate.Service.Runtime.Issue do
     end
   end
 
-  defp describe({:unknown_key, _, _}), do: {"cast", "is invalid", %{}}
+  # Where users choose the keys, a wrong one is their mistake. Otherwise the client was made for another type.
+  defp describe({:unknown_key, _, {:union, keys}}) do
+    has_fixed_keys = keys |> Enum.flat_map(&Cast.alternatives/1) |> Enum.all?(&match?({:atom, _, _}, &1))
+    {if(has_fixed_keys, do: "unknown", else: "cast"), "is invalid", %{}}
+  end
 
   @spec type(Cast.rule()) :: String.t()
   defp type({:calendar, module}), do: Map.fetch!(@calendar_types, module)
