@@ -27,7 +27,7 @@ defmodule Teams do
     name: "teams",
     scope: {Scope, :for_caller},
     scope_args: [team: String.t(), since: day() | nil],
-    include: [Teams.Admin, Teams.Plain],
+    include: [Teams.Admin, Teams.Plain, Teams.Roles],
     timeout: 60_000
 
   @type day :: Date.t()
@@ -72,4 +72,40 @@ defmodule Teams.Plain do
   @spec plain() :: :ok
   @expose allow: :any_authenticated
   def plain, do: :ok
+end
+
+# Ada and Bob are each an admin of one team, and a viewer of the other. The scope does not hold the role.
+defmodule Teams.Member do
+  @moduledoc false
+  defstruct [:user, :team]
+
+  def for_caller(%{user_id: user}, %{team: team}), do: %__MODULE__{user: user, team: team}
+  def roles(_scope), do: ["admin"]
+
+  def scope_roles(%{user: user, team: team}) when {user, team} in [{"ada", "red"}, {"bob", "blue"}], do: [:admin]
+  def scope_roles(%{user: user}) when user in ["ada", "bob"], do: ["viewer"]
+  def scope_roles(%{user: user}), do: :persistent_term.get({__MODULE__, user}).()
+end
+
+defmodule Teams.Roles do
+  @moduledoc false
+  use Beamgate.Service,
+    name: "teams",
+    scope: {Teams.Member, :for_caller},
+    scope_args: [team: String.t()],
+    timeout: 60_000
+
+  def subscribe, do: :ok
+
+  @spec close() :: :closed
+  @expose allow: {:scope_role, ["owner", :admin]}, live: {Teams.Roles, :subscribe}
+  def close, do: :closed
+
+  @spec close_later() :: :closed
+  @expose allow: {:scope_role, ["admin"]}, response_type: :async
+  def close_later, do: :closed
+
+  @spec audit() :: Enumerable.t(:entry)
+  @expose allow: {:scope_role, ["admin"]}
+  def audit, do: Stream.concat([:entry], Stream.repeatedly(fn -> Process.sleep(:infinity) end))
 end

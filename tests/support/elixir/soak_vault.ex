@@ -87,4 +87,7 @@ defmodule Vault.Scope do
   def for_caller(%{user_id: user}) when user in [nil, "banned"], do: nil
   def for_caller(%{user_id: "unreadable"}), do: raise("SECRET-scope-")
   def for_caller(%{user_id: user}), do: %__MODULE__{user: user}
+
+  def scope_roles(%{user: "ada"}), do: [:member]
+  def scope_roles(_), do: Enum.random([fn -> [:viewer] end, fn -> throw(true) end, fn -> raise "SECRET-scope-" end]).()
 end

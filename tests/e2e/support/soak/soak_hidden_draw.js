@@ -114,6 +114,8 @@ const MEANS = {
     draw: (r) => ({ value: r.pick(["%{pair: {secret, 1}}", "[secret <> <<255>>]"]), fails: "in an item" }),
   },
   "a role": { draw: () => onlyAda({ allow: '{:role, ["admin"]}' }) },
+  // Eve's token has this role, and Ada's lacks it.
+  "a role in the scope": { styles: EXPOSED, draw: () => onlyAda({ allow: '{:scope_role, ["member"]}' }) },
   "an argument": { draw: () => onlyAda({ allow: '{:arg, "owner"}' }) },
   "allow: :nobody": { styles: EXPOSED, draw: () => ({ allow: ":nobody", admits: [] }) },
   "a callback": {
