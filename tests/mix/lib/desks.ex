@@ -25,4 +25,12 @@ defmodule Desks do
   @spec feed() :: Enumerable.t(true)
   @expose allow: :any_authenticated
   def feed, do: Stream.concat([true], Stream.repeatedly(fn -> Process.sleep(:infinity) end))
+
+  @spec slow_feed() :: Enumerable.t(true)
+  @expose allow: :any_authenticated, timeout: 300_000
+  def slow_feed, do: endless_feed()
+
+  @spec endless_feed() :: Enumerable.t(true)
+  @expose allow: :any_authenticated
+  def endless_feed, do: Stream.resource(fn -> nil end, &{ask(:item, nil), &1}, &ask(:cleanup, &1))
 end
