@@ -34,6 +34,9 @@ status_of_kind(<<"Elixir.Ash.Error.", Kind/bits>> = Module, Error) ->
         <<"Page.InvalidKeyset">> -> 400;
         <<"Query.InvalidCalculationArgument">> -> 400;
         <<"Query.InvalidFilterValue">> -> 400;
+        <<"Query.InvalidPage">> -> 400;
+        <<"Query.NoSuchField">> -> 400;
+        <<"Query.NoSuchFilterPredicate">> -> 400;
         _ -> case messages(Module, Error) of [] -> 500; _ -> 422 end
     end;
 status_of_kind(_, #{class := forbidden}) -> 403;

@@ -65,6 +65,22 @@ defmodule FieldsTest do
     end
   end
 
+  test "F-2100: Ash's forbidden field is null, and what it has not loaded fails the call" do
+    forbidden = %{__struct__: Ash.ForbiddenField, field: :name, type: :attribute, original_value: "secret"}
+    not_loaded = %{__struct__: Ash.NotLoaded, field: :author, type: :relationship}
+    hidden = %{"id" => nil, "at" => nil, "author" => nil, "replies" => nil}
+    assert answer("posts", %Post{id: forbidden}) == {:ok, %{@shown | "id" => nil}}
+    assert answer("posts", %Post{id: forbidden, at: forbidden, author: forbidden, replies: forbidden}) == {:ok, hidden}
+    assert {:error, %{code: "internal", reason: reason}} = answer("posts", %Post{author: not_loaded})
+    assert reason =~ "author"
+
+    fields = [team: [type: nil], total: nil]
+    select = &Selection.result(fn -> &1 end, fields, fn _, _ -> :unusual end, :text, [])
+    assert select.(%{team: forbidden, total: not_loaded}) == %{team: nil, total: not_loaded}
+    assert {:"$unsendable", [:team], "cannot select team: it is not loaded" <> _} = select.(%{team: not_loaded})
+    for value <- [forbidden, not_loaded], do: assert(catch_throw(Selection.pick(value, fn _, _ -> %{} end, %{})))
+  end
+
   test "F-212: where the @spec has only structs, a map with none of the fields fails" do
     changes = %{post: %Post{}, log: "secret"}
 
