@@ -60,16 +60,12 @@ defmodule Beamgate.Gen.Fields do
     insert_only = Enum.filter(written, &(&1 in dropped(schema, :updatable_fields)))
     virtual = schema.__schema__(:virtual_fields)
     read = Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))])
-
-    present =
-      for name <- read -- [key],
-          Migrations.not_null?(columns, column(schema, name)),
-          do: {name, field_type(schema, name)}
+    {present, present_when_new} = present(schema, read, columns)
 
     notes = [
       Enum.map(owners, &note([&1], "hidden because it identifies the owner")),
       note(untyped, "left out because the task knows no JSON form of the type"),
-      note(embeds, "left out because the task does not generate types for embeds. See docs/growing-api.md"),
+      note(embeds, "left out because you must list the fields of embeds yourself. See docs/growing-api.md"),
       note(virtual, "left out because of virtual: true. Add to the type of attrs what the changeset casts"),
       for({names, reason} <- secrets, do: note(names, "not sent to clients because #{reason}")),
       note(foreign, "not in attrs because what looks like a foreign key could name another user's data"),
@@ -85,12 +81,27 @@ defmodule Beamgate.Gen.Fields do
       foreign: foreign,
       read: read,
       present: present,
-      present_when_new: Enum.filter(present, fn {name, _} -> typed_when_new?(schema, columns, name) end),
-      written: Enum.map(written, &{&1, field_type(schema, &1)}),
+      present_when_new: present_when_new,
+      written: typed(schema, written),
       insert_only: insert_only,
       notes: notes |> List.flatten() |> Enum.reject(&is_nil/1)
     }
   end
+
+  @doc """
+  Returns those of these fields that each stored record has, and those that an insert returns too. The primary key is
+  left out, since clients know that it is never null.
+  """
+  @spec present(module(), [atom()], [Migrations.change()]) :: {keyword(String.t()), keyword(String.t())}
+  def present(schema, names, columns) do
+    others = names -- schema.__schema__(:primary_key)
+    stored = typed(schema, Enum.filter(others, &Migrations.not_null?(columns, column(schema, &1))))
+    {stored, Enum.filter(stored, fn {name, _} -> typed_when_new?(schema, columns, name) end)}
+  end
+
+  @doc "Returns these fields with their types, without those for which JSON has none."
+  @spec typed(module(), [atom()]) :: keyword(String.t())
+  def typed(schema, names), do: for(name <- names, type = field_type(schema, name), do: {name, type})
 
   # An insert returns the struct as it was built. That lacks what the database has filled in, and has the schema's
   # default as it was written, such as the number 0 for a decimal (F-8101).
