@@ -293,6 +293,8 @@ it("offers no twin as a tool (F-5806)", async () => {
   const { tools } = JSON.parse((await checking.get("/mcp", { method: "POST", headers, body })).body).result;
   const names = tools.map(({ name }) => /^board_+([a-z]+(_changes)?)/.exec(name)[1]);
   assert.equal(names.sort().join(" "), "followers front get mine pinned put put_changes row save unlisted");
+  const isRead = (name) => tools[names.indexOf(name)].annotations?.readOnlyHint;
+  assert.deepEqual([isRead("mine"), isRead("put")], [true, undefined]);
 });
 
 it("describes a twin's notices and errors, but nothing of its function's result (F-5806)", async () => {
