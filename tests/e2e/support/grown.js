@@ -23,7 +23,7 @@ end
 `;
 
 function schema(n, { size, real }) {
-  const [parent, owner] = [n + 1, 7 * n + 3].map((other) => `Grown.Record${other % schemaCount(size)}`);
+  const [parent, owner] = [n + 2, 7 * (n >> 1) + 4].map((other) => `Grown.Record${other % schemaCount(size)}`);
   const ecto = `use Ecto.Schema
   @type t :: %__MODULE__{}
 
