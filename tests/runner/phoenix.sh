@@ -6,7 +6,7 @@
 # shellcheck disable=SC2317 # run_part() calls the parts by name
 set -u
 cd "$(dirname "$0")/../.." || exit 1
-all_parts="app gen-api dashboard libraries ecto api live teams"
+all_parts="app gen-api dashboard libraries ecto api live teams grown"
 phoenix=${PHOENIX:-1.8}
 
 # compile PROJECT FOLDER: compiles a Mix project into build/FOLDER. The part ends if that fails.
@@ -99,6 +99,14 @@ test_live() {
 test_teams() {
     use_guide_folder
     e2e phoenix_teams
+}
+
+test_grown() {
+    export E2E_TIMEOUT=3600
+    for size in 4 40; do
+        export GROWN_SIZE="$size"
+        e2e grown_project
+    done
 }
 
 # Runs in a subshell, so that no part sees the variables of another.

@@ -22,7 +22,7 @@ defmodule Shop.BlogTest do
   test "F-206: pulls share a scan of the sources, and types are read again only after a change" do
     for file <- Path.wildcard("lib/**/*.ex"), do: File.touch!(file, File.stat!(file, time: :posix).mtime - 5)
     [] = Beamgate.Dev.Reloader.start(Beamgate.Project.service_finder!([]), nil)
-    counted = [{Mix.Utils, :extract_files, 2}, {Shop.Blog, :get_config, 0}]
+    counted = [{Beamgate.Dev.Snapshot, :take, 2}, {Shop.Blog, :get_config, 0}]
     for function <- counted, do: :erlang.trace_pattern(function, true, [:call_count])
 
     {us, _} =
