@@ -21,6 +21,7 @@ const { demoEnv } = require("../support/demo");
 const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, sleep, within } =
   harness;
 const REAL = Boolean(process.env.PHOENIX_APP);
+const PROTOCOLS = "reference/protocols.md";
 const PRODUCTION = {
   POD_IP: "127.0.0.1",
   DNS_CLUSTER_QUERY: "localhost",
@@ -315,7 +316,7 @@ describe("clients of make demo", () => {
   });
 
   it("curl follows a live result", async () => {
-    const [follow, count] = [":changes", "background"].map((text) => block("live.md", "sh", text).trim());
+    const [follow, count] = [":changes", "background"].map((text) => block(PROTOCOLS, "sh", text).trim());
     const curl = (line) =>
       start(run, `${fill(line, { 4000: demo.port })} -s -w '\\n'`, { env: { no_proxy: "127.0.0.1" } });
     const stream = curl(follow);
@@ -359,8 +360,8 @@ describe("clients of make demo", () => {
   });
 
   it("raw frames get the answers that the page shows", async () => {
-    const conn = await Conn.open(demo, /websocket\?([^`]*)`/.exec(read("clients.md"))[1]);
-    for (const line of block("clients.md", "text", "phx_join").trim().split("\n")) {
+    const conn = await Conn.open(demo, /websocket\?([^`]*)`/.exec(read(PROTOCOLS))[1]);
+    for (const line of block(PROTOCOLS, "text", "phx_join").trim().split("\n")) {
       if (line[0] === ">") conn.send(line.slice(2));
       else assert.deepEqual(await conn.recvJson(), JSON.parse(line.slice(2)));
     }
@@ -433,11 +434,11 @@ describe("the topic pages", () => {
   });
 
   it("speak TOON with phoenix.js", async (t) => {
-    const gateway = await run.gateway(complete(block("clients.md", "yaml")).replace("4000", "@PORT@"), {
+    const gateway = await run.gateway(complete(block(PROTOCOLS, "yaml")).replace("4000", "@PORT@"), {
       args: ["--cookie-file", run.cookieFile],
     });
     const here = { 4000: gateway.port, "params:": "transport, params:" };
-    const code = fill(block("clients.md", "js", "toon.encode"), here);
+    const code = fill(block(PROTOCOLS, "js", "toon.encode"), here);
     const toon = await import("@toon-format/toon");
     const socket = evaluate(`${code}return socket;`, { Socket, toon, transport: WebSocket });
     t.after(() => socket.disconnect());
