@@ -277,7 +277,7 @@ static void log_telemetry_and_answer_agree_on_every_way_to_fail(void **state)
 static void every_text_has_its_row_in_the_manual_for_clients(void **state)
 {
     static char text[65536];
-    FILE *f = fopen("docs/clients.md", "rb");
+    FILE *f = fopen("docs/reference/protocols.md", "rb");
     (void)state;
     assert_non_null(f);
     text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
@@ -287,10 +287,10 @@ static void every_text_has_its_row_in_the_manual_for_clients(void **state)
         snprintf(begin, sizeof(begin), " `%s", failure_rows[i].text);
         const char *row = strstr(strstr(text, "\n| `error` | `can_retry` |"), begin), *can_retry = failure_rows[i].can_retry ? "`true`" : "`false`";
         if (!row)
-            fail_msg("docs/clients.md lacks a row for `%s`", failure_rows[i].text);
+            fail_msg("docs/reference/protocols.md lacks a row for `%s`", failure_rows[i].text);
         slice_cstr(slice_make(row + 1, strcspn(row + 1, "\n")), line, sizeof(line));
         if (!strstr(line, can_retry))
-            fail_msg("docs/clients.md: `%s` may have can_retry %s", failure_rows[i].text, can_retry);
+            fail_msg("docs/reference/protocols.md: `%s` may have can_retry %s", failure_rows[i].text, can_retry);
     }
 }
 
