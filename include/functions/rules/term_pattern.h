@@ -19,7 +19,8 @@
 
 #include "codec/term/term.h"
 
-/* Both are checked. Nothing matches empty patterns. Each part of the term meets each pattern at most once. */
+/* Both are checked. Nothing matches empty patterns, or without memory. Each part of the term meets each pattern at most
+ * once. */
 bool term_matches(struct slice term, struct slice patterns);
 
 #endif
