@@ -57,6 +57,7 @@ struct call {
     bool is_drain : 1;     /* the entry at beamgate_drain.erl, whose messages are the node's questions */
     bool is_stream : 1;    /* the call of a stream's function, which may run as long as the stream */
     bool awaited : 1;      /* one for which its stopping node waits */
+    bool is_background : 1; /* one that is never awaited */
 };
 
 _Static_assert(sizeof(struct call) <= 168, "one for each request in flight: 100,000 take 17 MB, which the pool keeps");

@@ -25,9 +25,12 @@ struct config_puller {
     struct pulled_service **services; /* in the order they were added */
     uint32_t count;
     struct timer review; /* of the names that the indexes have */
+    struct list asking;  /* the pulls that have a turn on their node */
+    struct list waiting; /* the pulls that wait for one, the oldest first */
 };
 
-enum pull_state { PULL_IDLE, PULL_VERSION, PULL_CONFIGS, PULL_MODULES, PULL_READING, PULL_STORING };
+enum pull_state { PULL_IDLE, PULL_WAITING, PULL_VERSION, PULL_CONFIGS, PULL_MODULES, PULL_READING, PULL_STORING };
+enum pull_turn { TURN_NONE, TURN_AWAITED, TURN_TAKEN };
 
 /* One distinct module of a round's configs. */
 struct pull_module {
@@ -55,7 +58,11 @@ struct node_pull {
     bool is_wanted;
 
     /* this pull */
+    enum pull_turn turn;
+    struct list turn_link;
     handle_t call;
+    struct timer deadline;  /* of that call, or of the wait for overdue_configs */
+    bool searches;          /* with otp_app: the node does not recall its service's module */
     struct buf new_version; /* term; empty: not asked, or not answered */
     struct buf list;        /* the configs as they came */
     uint64_t new_hash;      /* of the list */
@@ -73,6 +80,8 @@ struct node_pull {
     bool has_changed;
 
     /* kept over pulls */
+    handle_t overdue_version; /* calls that have timed out, and still run on the node */
+    handle_t overdue_configs;
     struct export_waiter supporter_waiter; /* for the exports of a supporter that was undefined */
     struct buf version;                    /* term; empty: none stored */
     struct buf names;                      /* for an index: the node's last answer, a list of binaries */
@@ -108,6 +117,7 @@ struct pulled_service {
     bool is_listed_in_file;            /* Its nodes need not be in the allowlist. */
     struct call_args args;
     struct call_args version_args;
+    struct call_args search_args; /* with otp_app */
     struct arena memory;
     struct timer timer; /* the next regular round */
     struct list pulls;
@@ -194,10 +204,20 @@ const char *pull_hint(const struct pulled_service *s);
 
 /* ---- pull_ask.c ---- */
 
-/* Asks the node for its version, and for its list unless that version is known. */
+/* Asks the node for its version, and for its list unless that version is known. A pull that has to wait stays in
+ * PULL_WAITING, and this is called again when its timer fires. */
 void pull_ask(struct node_pull *p);
+/* Is the callback of node_pull.deadline. */
+void pull_on_deadline(struct timer *t);
 /* Returns whether the supporter is the ConfigDb of an Elixir gateway, which a push cannot name (E-049). */
 bool pull_reads_config_db(const struct service_config *config);
+
+/* ---- pull_turns.c ---- */
+
+/* Returns whether the pull may ask its node now. Otherwise its timer fires when it may. */
+bool pull_turn_take(struct node_pull *p);
+/* Passes the pull's turn on, or ends its wait for one. */
+void pull_turn_end(struct node_pull *p);
 
 /* ---- pull_modules.c ---- */
 

@@ -261,6 +261,24 @@ it("stops after the timeout, and a call and a stream that cannot finish are told
   for (const conn of conns) assert.equal((await lastAnswer(conn)).success, false);
 });
 
+it("does not wait for a pull that hangs (S-8100)", async (t) => {
+  const old = await startOld(t);
+  const hanging = `services:\n  - {service: slow, nodes: ["${old.node}"], module: Hanging, function: configs}\n`;
+  await old.run(`defmodule Hanging do
+    def configs, do: :ets.insert(:ledger_gates, {self()}) && Process.sleep(:infinity)
+  end`);
+  const text = forLedger(config())
+    .replace("services:\n", hanging)
+    .replace(/(^pull:\n[^]*?timeout_ms:) \d+/m, "$1 1000");
+  const gateway = await run.gateway(text + ONLY_CALLS, { name: "pulling" });
+  t.after(() => gateway.exit || gateway.stop());
+  await gateway.waitLine(/functions not pulled.*service="slow".*:timeout.*failures=2/);
+  await waiting(old, 1);
+  await enlisted(old, 1);
+  old.process.kill("SIGTERM");
+  await eventually(() => old.exit, "the node stops");
+});
+
 it("streams that never end hold a node only briefly, and its log says that it waits (E-2213)", async (t) => {
   const old = await startOld(t);
   const gateway = await startGateway(t, "streams", ONLY_CALLS);
