@@ -59,7 +59,7 @@ defmodule DocsTest do
     on_exit(fn -> Application.delete_env(:phoenix, :json_library) end)
   end
 
-  defp described(module), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, false}))
+  defp described(module), do: Jason.decode!(:beamgate_docs.encode(:docs, {module, false, System.unique_integer()}))
 
   defp schema(type) do
     scope = :beamgate_docs_schema.scope(Described, :plain)

@@ -13,7 +13,7 @@
 enum node_json_kind {
     NODE_JSON_PAYLOAD,  /* one term, which the JSON library encodes */
     NODE_JSON_RESULT,   /* the terms that term_structs has found, or {error, Struct} (E-205), as a JSON array */
-    NODE_JSON_DOCS,     /* {Module, Named, Arguments}: that module's documentation, from beamgate_docs.erl */
+    NODE_JSON_DOCS,     /* {Module, Arguments, Round}: that module's documentation, from beamgate_docs.erl */
     NODE_JSON_ARGUMENTS /* a module: the shapes of its functions' parameters, and their error atoms */
 };
 

@@ -1,0 +1,125 @@
+%% Keeps the answers of beamgate_docs.erl, since any client can cause its questions (S-8101).
+%%
+%% An answer is kept with the facts from which it was made, and is given again while all of them hold. A fact is the
+%% stamp of a module, or what an encoder writes for one struct. The stamps alone are not enough, because an encoder may
+%% call any module, read a setting, or fail while the application starts.
+%%
+%% The services of an application lead to the same structs. So the questions of one round of a gateway look at each fact
+%% once, and all questions share what has been decoded from a file. A table holds both for a few seconds.
+-module(beamgate_docs_cache).
+
+-export([answer/3, observe/1, decoded/3, once/2]).
+
+-define(TABLE, ?MODULE).
+-define(TABLE_MS, 10000).
+%% A question waits so long for another module's, whose encoder may hang.
+-define(TURN_MS, 1000).
+-define(RENEWAL_S, 60).
+
+-type fact() :: {stamp, module()} | {written, term()}.
+%% The gateway's number for questions that may all be answered as of the first of them, or `none`.
+-type round() :: integer() | none.
+
+%% Returns the kept answer to the question, or else what Describe returns.
+-spec answer(Question :: term(), round(), Describe :: fun(() -> binary())) -> binary().
+answer(Question, Round, Describe) ->
+    put(round, Round),
+    Answer = fun() -> kept_or_new({beamgate_answer, ?MODULE, Question}, Describe) end,
+    %% The workers of all gateways ask the same at the same time, and only the first one does the work.
+    Name = list_to_atom("beamgate_describes_" ++ integer_to_list(erlang:phash2(Question))),
+    with_lock(Name, infinity, fun() ->
+        case Round of
+            none -> Answer();
+            _ -> with_lock(beamgate_describes_any, ?TURN_MS, Answer)
+        end
+    end).
+
+-spec kept_or_new(Key :: term(), fun(() -> binary())) -> binary().
+kept_or_new(Key, Describe) ->
+    {Json, Stamps, Probes, KeptAt} = persistent_term:get(Key, {none, [], [], 0}),
+    Holds = fun({Fact, Value}) -> current(Fact) =:= Value end,
+    case Json =/= none andalso lists:all(Holds, Stamps) andalso lists:all(Holds, Probes) of
+        true -> Json;
+        false ->
+            New = Describe(),
+            Facts = [{Fact, Value} || {{fact, Fact}, Value} <- get()],
+            {NewStamps, NewProbes} = lists:partition(fun({{Kind, _}, _}) -> Kind =:= stamp end, Facts),
+            Now = erlang:monotonic_time(second),
+            %% Replacing a term costs a scan of all processes, and an encoder that signs a URL never writes the same.
+            IsFutile = New =:= Json andalso NewStamps -- Stamps =:= [] andalso Now < KeptAt + ?RENEWAL_S,
+            _ = IsFutile orelse persistent_term:put(Key, {New, NewStamps, NewProbes, Now}),
+            New
+    end.
+
+%% Returns the value of a fact, and notes that the answer depends on it.
+-spec observe(fact()) -> term().
+observe(Fact) -> once({fact, Fact}, fun() -> current(Fact) end).
+
+-spec current(fact()) -> term().
+current(Fact) -> shared({get(round), Fact}, fun() -> {true, look_at(Fact)} end).
+
+-spec look_at(fact()) -> term().
+look_at({stamp, Module}) -> element(1, beamgate_docs_code:read(Module));
+look_at({written, Struct}) -> try {ok, beamgate_json:written(Struct)} catch _:_ -> error end.
+
+%% Returns what Decode makes of a module's file, which is empty if there is none. What names that result. The stamp is
+%% taken first, so that a file which changes meanwhile is read again the next time.
+-spec decoded(What :: atom(), module(), Decode :: fun((binary()) -> Value)) -> Value.
+decoded(What, Module, Decode) ->
+    once({What, Module}, fun() ->
+        Stamp = observe({stamp, Module}),
+        shared({What, Module, Stamp}, fun() ->
+            {Now, Beam} = beamgate_docs_code:read(Module),
+            {Now =:= Stamp, Decode(Beam)}
+        end)
+    end).
+
+%% Computes a value once for this question.
+-spec once(Key :: term(), fun(() -> Value)) -> Value.
+once(Key, Compute) ->
+    case get(Key) of
+        undefined ->
+            Value = Compute(),
+            put(Key, Value),
+            Value;
+        Value -> Value
+    end.
+
+%%% What questions share. The table may end at any moment.
+
+-spec shared(Key :: term(), fun(() -> {MayShare :: boolean(), Value})) -> Value.
+shared(Key, Find) ->
+    IsInRound = is_integer(get(round)),
+    case IsInRound andalso try ets:lookup(?TABLE, Key) catch error:badarg -> open_table() end of
+        [{_, Value}] -> Value;
+        _ ->
+            {MayShare, Value} = Find(),
+            _ = IsInRound andalso MayShare andalso try ets:insert(?TABLE, {Key, Value}) catch error:badarg -> false end,
+            Value
+    end.
+
+-spec open_table() -> boolean().
+open_table() ->
+    try ets:give_away(ets:new(?TABLE, [named_table, public]), spawn(timer, sleep, [?TABLE_MS]), none)
+    catch error:badarg -> false % Another question has just opened it.
+    end.
+
+%%% Locks. A lock is the name of a process, which ends with the work or with its caller.
+
+%% Does the work without the lock if one holder keeps that for longer than Patience.
+-spec with_lock(atom(), Patience :: timeout(), fun(() -> Value)) -> Value.
+with_lock(Name, Patience, Work) ->
+    Caller = self(),
+    Holder = spawn(fun() -> monitor(process, Caller), receive _ -> ok end end),
+    acquire(Name, Holder, Patience),
+    try Work() after Holder ! done end.
+
+-spec acquire(atom(), pid(), timeout()) -> true.
+acquire(Name, Holder, Patience) ->
+    try register(Name, Holder)
+    catch error:badarg ->
+        Monitor = monitor(process, Name),
+        receive {'DOWN', Monitor, _, _, _} -> acquire(Name, Holder, Patience)
+        after Patience -> demonitor(Monitor, [flush])
+        end
+    end.
