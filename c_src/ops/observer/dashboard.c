@@ -65,8 +65,8 @@ static void log_unknown(struct dashboard *d, struct slice function, unsigned ari
             return;
     d->unknown[d->unknown_count++ % DASHBOARD_UNKNOWN_KEPT] = hash;
     log_limited(LOG_WARNING, "dashboard", "LiveDashboard made a call that the gateway does not know",
-                "function=%s arity=%u hint=\"docs/reference/systems.md names the tested versions\"",
-                log_text(function), arity);
+                "function=%s arity=%u hint=\"docs/reference/systems.md names the tested versions\"", log_text(function),
+                arity);
 }
 
 void dashboard_on_undef(void *dashboard, struct slice module, struct slice function, unsigned arity)
