@@ -75,7 +75,9 @@ it("by channel, the same holds for a connection that ends while the call runs", 
 it("by HTTP, followers of one live result with different tokens each get their own", async () => {
   const world = new LiveWorld();
   let user;
+  const subscribers = [];
   const fetch = async (url, { headers }) => {
+    if (url.endsWith("changes")) subscribers.push(headers.authorization);
     const unread = [Buffer.from("event: next\ndata: true\n\n")];
     const read = () => (unread.length ? Promise.resolve({ value: unread.pop() }) : new Promise(() => {}));
     return { ok: true, body: { getReader: () => ({ read }) }, text: async () => JSON.stringify(headers.authorization) };
@@ -86,4 +88,5 @@ it("by HTTP, followers of one live result with different tokens each get their o
     await world.pass(1000);
     assert.equal((await first).value, `Bearer ${user}`);
   }
+  assert.deepEqual(subscribers, ["Bearer ann", "Bearer eve"]);
 });
