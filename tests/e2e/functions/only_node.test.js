@@ -14,7 +14,10 @@ sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "*", event:
 services: [{service: single, nodes: [single@127.0.0.1], module: SoakSingle, function: get_config}]
 `;
 
-const world = { nodes: {}, startNode: async (name) => (world.nodes[name] = await world.boots.start(name)) };
+const world = {
+  nodes: {},
+  startNode: async (name, duringBoot) => (world.nodes[name] = await world.boots.start(name, duringBoot)),
+};
 
 async function startGateway(name, more) {
   const gateway = await world.run.gateway(SETTINGS + more, { name });

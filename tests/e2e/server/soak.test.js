@@ -2,7 +2,6 @@
 // function, and around them all that an operator and a cluster do. A round lasts until each kind of event has happened.
 // Each seed also has a round in which a hidden value must never arrive.
 // SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. docs/internals/testing.md says how to add to it.
-// @check
 // @posix
 // @unwatched it draws its own watchers
 "use strict";

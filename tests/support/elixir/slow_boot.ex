@@ -28,6 +28,7 @@ defmodule SlowBoot do
     await(gate)
     :persistent_term.put(:beamgate_started_us, :os.system_time(:microsecond))
     join(name)
+    await(gate <> "-end")
     Process.sleep(ms)
   end
 

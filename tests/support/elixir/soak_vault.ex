@@ -51,6 +51,7 @@ defmodule Vault do
 
   def encode!(%__MODULE__{shown: :broken, secret: secret}), do: raise(secret)
   def encode!(%__MODULE__{shown: shown}), do: encode!(%{shown: shown})
+  def encode!(%{__struct__: Vault.Record} = record), do: encode!(Map.from_struct(record))
   def encode!(%{} = map), do: "{#{Enum.map_join(map, ",", fn {key, value} -> ~s("#{key}":#{encode!(value)}) end)}}"
   def encode!(list) when is_list(list), do: "[#{Enum.map_join(list, ",", &encode!/1)}]"
   def encode!(other), do: inspect(other)
@@ -78,6 +79,15 @@ defmodule Vault do
   defp fail(:wrap, value), do: {:ok, value}
   defp fail(:error, _), do: {:error, :refused}
   defp fail(answer, _), do: answer
+end
+
+# Like an Ecto schema whose encoder shows all its fields.
+defmodule Vault.Record do
+  @moduledoc false
+  defstruct [:secret]
+
+  def __schema__(_), do: []
+  def __schema__(_, _), do: nil
 end
 
 defmodule Vault.Scope do

@@ -260,8 +260,12 @@ const FREQUENT = {
   "a link is cut": ({ nodes, gateways }, r) => disconnect(r.pick([nodes.s1, nodes.s2]), r.pick(gateways)),
   "the link to a node of the application is cut": (world, r) =>
     !world.isDeploying && disconnect(world.nodes.app1, r.pick(world.gateways)),
-  "a runner is killed": async ({ nodes }, r) =>
-    (await r.pick([nodes.s1, nodes.s2]).run(`for pid <- ${runnersOf("")}, do: Process.exit(pid, :kill)`)) !== "[]",
+  "a runner is killed": async ({ nodes, ledger }, r) => {
+    const node = r.pick([nodes.s1, nodes.s2]);
+    const killed = await node.run(`for pid <- ${runnersOf("")}, do: Process.exit(pid, :kill)`);
+    ledger.runnerKills.set(node.name, Date.now());
+    return killed !== "[]";
+  },
   "a node hangs while calls time out": (world, r) =>
     visit(world, r, r.pick(world.gateways), {}, async (client) => {
       await world.nodes.s2.freeze();

@@ -1,6 +1,7 @@
 // Draws the functions of the service `vault`, and writes their source. Each has a marker behind one means of hiding.
 // Every means meets every kind of call that it works for. The seed chooses its variant, and whether only the second of
-// two releases has it. Their hooks are in tests/support/elixir/soak_vault.ex.
+// two releases has it. A means that hides a part of a result also meets every form of returning that result.
+// Their hooks are in tests/support/elixir/soak_vault.ex.
 "use strict";
 
 // Ada may call everything. The scope function takes the third user for a guest, and crashes for the fourth.
@@ -33,6 +34,8 @@ const ERRORS = [
   "{:error, %TypedService.Gone{message: secret}}",
   '{:error, %{"errors" => [secret]}}',
   "{:error, secret}",
+  "{:error, secret <> <<255>>}",
+  "{:error, {:sold_out, String.to_charlist(secret)}}",
 ];
 const SPELLED_ERRORS = [
   "{:error, {:forbidden, secret, %{owner: secret}}}",
@@ -46,16 +49,46 @@ const CRASHES = [
   "Map.fetch!(%{hash: secret}, :missing)",
   "String.to_integer(secret)",
   "exit({:shutdown, secret})",
+  "exit({:failed, secret <> <<0>>})",
+  "List.to_integer(String.to_charlist(secret))",
   "Vault.die_by_link({:failed, secret})",
 ];
 const anyOf = (values) => `Enum.random([${values.map((value) => `fn -> ${value} end`).join(", ")}]).()`;
 
+const isExposedStream = (style, call) => style === "exposed" && call === "stream";
+const isNoStream = (_, call) => call !== "stream";
+
+// How a function returns its value, or an exposed stream its enumerable. `wrap` makes that Elixir, and `spec` its type.
+const FORMS = {
+  "with :ok": { fits: isNoStream, wrap: (value) => `{:ok, ${value}}` },
+  thrown: { fits: isNoStream, wrap: (value) => `throw(${value})` },
+  "thrown with :ok": { fits: isNoStream, wrap: (value) => `throw({:ok, ${value}})` },
+  "as a stream with :ok": {
+    fits: isExposedStream,
+    wrap: (items) => `{:ok, ${items}}`,
+    spec: (type) => `{:ok, ${type}}`,
+  },
+  "as a list with :ok": {
+    fits: isExposedStream,
+    wrap: (items) => `{:ok, Enum.to_list(${items})}`,
+    spec: (type) => `{:ok, ${type}}`,
+  },
+  "as a thrown stream": { fits: isExposedStream, wrap: (items) => unlessAda(`throw(${items})`, items) },
+};
+
+// An error whose details the @spec spells out, so that they reach the client.
+const inError = (record) => ({
+  error: "{:conflict, String.t(), %{by: [term]}}",
+  wrap: (value) => unlessAda(`{:error, {:conflict, "taken", %{by: [${record}]}}}`, value),
+});
+
 // A means returns what differs from a plain function. `value` is Elixir, with `shown`, `secret` and `user`. `allow` and
 // `options` are for @expose, and `options` also for a FunConfig. `error` is the reason's type in the @spec. A function
-// that `fails` shows nothing to anybody.
+// that `fails` shows nothing to anybody. A means `hasForms` if it hides a part of a result.
 const MEANS = {
   fields: {
     styles: EXPOSED,
+    hasForms: true,
     calls: ANSWERED,
     draw: (r) =>
       r.pick([
@@ -63,7 +96,14 @@ const MEANS = {
         { value: `%{rows: [${RECORD}], secret: secret}`, options: ["fields: [rows: [:shown]]"] },
       ]),
   },
+  "fields, for a record in an error": {
+    styles: EXPOSED,
+    calls: ANSWERED,
+    draw: () => ({ value: RECORD, options: ["fields: [:shown]"], ...inError("%Vault.Record{secret: secret}") }),
+  },
+  "a JSON encoder, for a struct in an error": { styles: EXPOSED, calls: ANSWERED, draw: () => inError(ROW) },
   "a JSON encoder": {
+    hasForms: true,
     calls: ANSWERED,
     draw: (r) => {
       const row = r.chance(0.5) ? ROW : unlessAda("%Vault{shown: :broken, secret: secret}", ROW);
@@ -71,19 +111,31 @@ const MEANS = {
     },
   },
   "a result_encoder": {
+    hasForms: true,
     calls: ANSWERED,
-    // The gateway refuses a hand-written stream that has one.
     fits: (style, call) => style === "exposed" || call !== "stream",
     draw: (r, style) => ({
       value: r.pick([RECORD, ROW, unlessAda("%{shown: :broken, secret: secret}", RECORD)]),
       options: [`result_encoder: ${hook(hookModule(r, style), "public")}`],
     }),
   },
+  // Its encoder gets only what the function returns, and not what it sends.
+  "a result_encoder of a hand-written stream": {
+    styles: BY_HAND,
+    calls: ["stream"],
+    draw: (r, style) => {
+      const first = r.pick([RECORD, `{:ok, ${RECORD}}`]);
+      const options = [`result_encoder: ${hook(hookModule(r, style), "public")}`];
+      return { options, wrap: (feed) => `with({:ok, _} <- ${feed}, do: ${first})` };
+    },
+  },
   "an after hook": {
+    hasForms: true,
     calls: HOOKED,
     draw: () => ({ value: RECORD, options: [`after_execute: ${hook("Vault.Local", "mask", ":sound")}`] }),
   },
   "an after hook on the code node": {
+    hasForms: true,
     styles: BY_HAND,
     calls: HOOKED,
     draw: () => ({ value: RECORD, options: [`after_execute: ${hook("Vault.Remote", "mask", ":sound")}`] }),
@@ -143,7 +195,7 @@ const MEANS = {
   },
 };
 
-function drawOne(r, number, means, style, call) {
+function drawOne(r, number, means, style, call, form) {
   const { draw, isNew = r.chance(0.25) } = MEANS[means];
   const isOpen = style === "exposed" && r.chance(0.3);
   const plain = {
@@ -152,23 +204,29 @@ function drawOne(r, number, means, style, call) {
     options: [],
     admits: style === "exposed" ? ["ada", "eve", ...(isOpen ? ["guest", "banned"] : [])] : USERS.slice(0, -1),
     pauseMs: r.pick([0, 0, 30]),
+    wrap: FORMS[form]?.wrap ?? ((value) => value),
+    spec: FORMS[form]?.spec ?? ((type) => type),
   };
   const own = draw(r, style);
   const strict = { ...plain, ...own };
   const releases = [isNew ? { ...plain, ...own.before } : strict, strict];
-  return { number, name: `f${number}`, means, style, call, isNew, releases };
+  return { number, name: `f${number}`, means: form ? `${means}, ${form}` : means, style, call, isNew, releases };
 }
 
 // Returns the functions. `releases` has what each of the two releases makes of one.
 function drawFunctions(r) {
   const functions = [];
-  for (const [means, { styles = [...EXPOSED, ...BY_HAND], calls = CALLS, fits }] of Object.entries(MEANS))
-    for (const style of styles)
-      for (const call of calls) {
-        const needsExpose = call === "live" || call === "download";
-        if ((style === "exposed" || !needsExpose) && (fits?.(style, call) ?? true))
-          functions.push(drawOne(r, functions.length, means, style, call));
+  const add = (...what) => functions.push(drawOne(r, functions.length, ...what));
+  for (const [means, { styles = [...EXPOSED, ...BY_HAND], calls = CALLS, fits, hasForms }] of Object.entries(MEANS))
+    for (const style of styles) {
+      const hasStyle = (call) => style === "exposed" || (call !== "live" && call !== "download");
+      const possible = calls.filter((call) => hasStyle(call) && (fits?.(style, call) ?? true));
+      for (const call of possible) add(means, style, call);
+      for (const form of hasForms ? Object.keys(FORMS) : []) {
+        const call = r.pick(possible.filter((one) => FORMS[form].fits(style, one)));
+        if (call) add(means, style, call, form);
       }
+    }
   return functions;
 }
 
@@ -180,7 +238,7 @@ function optionsOf({ call }, { options, hookTimeoutMs }) {
   return [...(CALL_OPTIONS[call] ?? []), ...options, `hook_timeout: ${hookTimeoutMs || 60000}`];
 }
 
-function bodyOf({ number, style, call }, { value, fails, admits, pauseMs }) {
+function bodyOf({ number, style, call }, { value, fails, admits, pauseMs, wrap }) {
   const items = `Stream.map(1..3, fn _ -> ${value} end)`;
   const byCall = {
     stream: style === "exposed" ? items : `Vault.feed(caller, fn -> ${value} end)`,
@@ -189,14 +247,14 @@ function bodyOf({ number, style, call }, { value, fails, admits, pauseMs }) {
   return `  user = caller.user_id
   {shown, secret} = Vault.enter(${number}, ${JSON.stringify(admits)}, user, era, holds)
   _ = {owner, shown, secret, Process.sleep(${pauseMs})}
-  ${fails === "at once" && style === "exposed" ? value : (byCall[call] ?? value)}`;
+  ${fails === "at once" && style === "exposed" ? value : wrap(byCall[call] ?? value)}`;
 }
 
 const errorOf = ({ error = ":not_found" }) => `{:error, ${error}}`;
 
 function exposedSource(f, release) {
   const live = f.call === "live" ? ["live: {Vault, :subscribe, [:owner]}"] : [];
-  const result = f.call === "stream" ? "Enumerable.t(term)" : "term";
+  const result = release.spec(f.call === "stream" ? "Enumerable.t(term)" : "term");
   return `@spec ${f.name}(Beamgate.Service.caller(), String.t(), integer, boolean) :: ${result} | ${errorOf(release)}
 @expose ${[`allow: ${release.allow}`, ...optionsOf(f, release), ...live].join(", ")}
 def ${f.name}(caller, owner, era, holds) do\n${bodyOf(f, release)}\nend`;

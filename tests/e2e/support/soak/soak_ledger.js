@@ -1,8 +1,9 @@
 // What the soak's clients were told about each call, and what the nodes say that they have run. No judgment here
-// depends on time.
+// needs a quick machine.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
+const { patience } = require("../../harness");
 const { LONG_MS } = require("./soak_config");
 const { KINDS } = require("./soak_kinds");
 
@@ -16,6 +17,11 @@ const BROKEN = new RegExp(
 // the token waits for running calls, so only there does a missing answer mean that a call has not run.
 const cutsOffAnswers = (close) => close.code === 1008 && close.reason !== "token expired";
 
+// The nodes whose loss can take a call of each service with it.
+const NODES_OF = { steady: [], deployed: ["deployed"], single: ["single"], pushed: ["s1"], soak: ["s1", "s2", "s3"] };
+// A gateway goes on sending to a runner until it has heard of its end, which it does not log.
+const UNHEARD_MS = patience(10000);
+
 class Ledger {
   gateways = []; // those that know each other
   calls = [];
@@ -23,6 +29,7 @@ class Ledger {
   clients = 0;
   kills = 0; // of workers
   killing = false; // A worker has been killed, and its successor is not ready yet.
+  runnerKills = new Map(); // when the runners of each node were last killed
 
   constructor(dir) {
     this.file = path.join(dir, "ran");
@@ -43,7 +50,7 @@ class Ledger {
     const v = `${kind.prefix ?? ""}<${number}>${"v".repeat(r.chance(0.1) ? r.below(9000) : 5)}`;
     const args = { v, ...kind.args?.(r), ...given.args };
     const q = { number, name, kind, service, v, args, client, gateway, wasKilled: this.watchKills() };
-    q.linesBefore = gateway.lines.length;
+    Object.assign(q, { linesBefore: gateway.lines.length, beganAt: Date.now() });
     client.conn?.closed?.then((close) => (q.isCutOff = cutsOffAnswers(close)));
     this.calls.push(q);
     return q;
@@ -77,8 +84,12 @@ class Ledger {
   // Returns the calls that the gateway has acknowledged, that have not run, and whose clients were not told (E-216).
   lostCalls(gateway) {
     const runs = this.runs();
+    const lastLinkDown = new Map(gateway.lines.map((line, i) => [/"link down" node="(\w+)@/.exec(line)?.[1], i]));
+    const hasBroken = (q, node) =>
+      lastLinkDown.get(node) >= q.linesBefore || this.runnerKills.get(node) + UNHEARD_MS > q.beganAt;
     const isOwed = (q) => {
-      const mayDieWithLink = q.service !== "steady" && !q.findsNoLink;
+      // Nobody sees the end of a call that has neither run nor failed, so any later break may have met it.
+      const mayDieWithLink = !q.findsNoLink && NODES_OF[q.service].some((node) => hasBroken(q, node));
       const mayDieWithWorker = gateway.hasWorkers && q.wasKilled();
       // Its client may have left just before it could read the refusal.
       const mayBeRefused = q.kind.type === "async" && gateway.settings.requests.queue_timeout_ms < LONG_MS;

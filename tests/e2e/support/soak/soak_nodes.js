@@ -40,7 +40,7 @@ class Boots {
     this.spares.add(spare);
   }
 
-  // This successor waits in its boot script, and stays there for a while after it has got its name (E-9510).
+  // This successor waits in its boot script, gets its name, and stays there for a while after start() lets it (E-9510).
   async prepareSlow(name, writer) {
     const [script, gate] = ["boot", "gate"].map((kind) => `${this.run.dir}/${name}-${kind}`);
     const join = `["${gate}", :"${name}@127.0.0.1", ${SLOW_BOOT_MS}]`;
@@ -52,10 +52,13 @@ class Boots {
   }
 
   // Returns the node NAME@127.0.0.1: one of the stand-in's application if it is called app..., else one of services.
-  async start(name) {
+  // A slow successor does not end its boot before duringBoot() has resolved.
+  async start(name, duringBoot = () => {}) {
     const slow = this.slow.get(name);
     if (this.slow.delete(name)) {
       fs.writeFileSync(slow.gate, "");
+      await duringBoot();
+      fs.writeFileSync(`${slow.gate}-end`, "");
       await slow.run(WARM_UP, BOOT_MS);
       return slow;
     }

@@ -8,6 +8,7 @@ const { eventually, sleep } = require("../../harness");
 const { Client } = require("./soak");
 const { LONG_MS } = require("./soak_config");
 const { describe } = require("./soak_ledger");
+const { BOOT_MS } = require("./soak_nodes");
 
 const NAMES = ["echo", "echo_async", "echo_none", "asked", "before", "stream"];
 const OUTAGE_MS = 30000; // for which an acknowledged call waits for a node
@@ -46,6 +47,17 @@ async function callWhileItStops(client, r) {
   return calls.filter((q) => q.isAcknowledged);
 }
 
+// Resolves once the gateway has met the booting node, and has then got a call of each function. `from` is an index in
+// its log. Each call has a client of its own, which is added to `clients`.
+async function callWhileItBoots(world, r, gateway, from, clients) {
+  await gateway.waitLine(/"link up" node="single@/, BOOT_MS, from);
+  for (const name of NAMES) {
+    const client = await connect(world, r, gateway);
+    clients.push(client);
+    client.send(name, { service: "single" });
+  }
+}
+
 // Stops the node and starts it again, with clients on each gateway. Returns whether any has seen all of that.
 async function restartSingleNode(world, r) {
   const { run, ledger, nodes, boots } = world;
@@ -54,6 +66,7 @@ async function restartSingleNode(world, r) {
   const clientOfEach = () => Promise.all(world.gateways.map((gateway) => connect(world, r, gateway)));
   if (!boots.slow.has("single")) await boots.prepareSlow("single", nodes.single);
   const [witnesses, ...callers] = await Promise.all([null, ...NAMES].map(clientOfEach));
+  const early = [];
   try {
     await Promise.all(witnesses.map((client) => awaitOutcome(client, "ok")));
     assert.equal(await nodes.single.run(`SoakSingle.hold_stop("${gate}")`), ":ok");
@@ -66,7 +79,11 @@ async function restartSingleNode(world, r) {
     await eventually(() => nodes.single.exit, "the node has stopped");
 
     const served = NAMES.flatMap((name, i) => callers[i].map((client) => callUntilServed(client, name)));
-    await Promise.all([...served, world.startNode("single")]);
+    const marks = world.gateways.map((gateway) => gateway.lines.length);
+    const duringBoot = () =>
+      Promise.all(world.gateways.map((gateway, i) => callWhileItBoots(world, r, gateway, marks[i], early)));
+    await Promise.all([...served, world.startNode("single", duringBoot)]);
+    await Promise.all(early.map((client) => client.answers()));
     const ranTooEarly = fs.existsSync(tooEarly) ? [...new Set(fs.readFileSync(tooEarly, "utf8").match(/\S+/g))] : [];
     const mayTimeOutInQueue = (q) => q.gateway.settings.requests.queue_timeout_ms < LONG_MS;
     const refusedTooLate = promised.filter((q) => q.error && !mayTimeOutInQueue(q)).map(describe);
@@ -78,7 +95,7 @@ async function restartSingleNode(world, r) {
     await eventually(() => owed.every(hasRun), "the acknowledged calls run");
     return hasWitness;
   } finally {
-    await Promise.all([...witnesses, ...callers.flat()].map((client) => client.leave()));
+    await Promise.all([...witnesses, ...callers.flat(), ...early].map((client) => client.leave()));
   }
 }
 

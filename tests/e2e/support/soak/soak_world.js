@@ -88,8 +88,8 @@ class World {
     this.noteProgress("the nodes have started");
   }
 
-  async startNode(name) {
-    this.nodes[name] = await this.boots.start(name);
+  async startNode(name, duringBoot) {
+    this.nodes[name] = await this.boots.start(name, duringBoot);
   }
 
   async place(name, steadyNode) {
