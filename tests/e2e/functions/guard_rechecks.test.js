@@ -23,6 +23,11 @@ defmodule Guards do
 
   def allowed?(request), do: Rule.admits?(request.user_id)
   def before(request, config), do: if(allowed?(request), do: {:ok, request, config}, else: {:error, :forbidden})
+
+  def charge(request, config) do
+    ByHand.write("charge for #{request.user_id}")
+    {:ok, put_in(request.args["note"], request.args["note"] <> " paid"), config}
+  end
 end
 
 defmodule ByHand do
@@ -36,6 +41,9 @@ end
 
 defmodule Safe do
   use Beamgate.Service, name: "safe", timeout: 120_000
+  @spec charged(String.t()) :: String.t()
+  @expose ${GUARDS.callback}, before_execute: {Guards, :charge}, response_type: :async
+  def charged(note), do: ByHand.write(note)
 ${each(GUARDS, (name, guard) => `@spec retried_${name}(String.t()) :: String.t()
   @expose ${guard}, retry: 5
   def retried_${name}(note), do: ByHand.write(note)
@@ -85,7 +93,10 @@ it("a call that moves to another release passes that release's guard, or is told
 it("an acknowledged call waits while the guard of another release boots or crashes (E-9518)", async () => {
   const guards = Object.keys(GUARDS);
   const bounds = guards.map((guard) => `{match: safe/queued_${guard}, max_running: 1}`);
-  const gateway = await startGateway(run, "patient", `functions: [${bounds}]`);
+  const gateway = await startGateway(run, "patient", `functions: [${bounds}, {match: safe/charged, max_running: 1}]`);
+  await acknowledged(gateway, "ada", "charged", "endless bill");
+  await eventually(() => notes(run).includes("endless bill paid"), "the only place is taken");
+  await (await acknowledged(gateway, "bob", "charged", "bill")).close();
   for (const guard of guards) {
     await acknowledged(gateway, "ada", `queued_${guard}`, `endless ${guard}`);
     await eventually(() => notes(run).includes(`endless ${guard}`), "the only place is taken");
@@ -104,10 +115,13 @@ it("an acknowledged call waits while the guard of another release boots or crash
   await gateway.waitLine(/an acknowledged call (is given up|waits for a node.*still boots)/);
   assert.deepEqual(since("asked"), []);
   fs.writeFileSync(`${run.dir}/booted`, "");
-  await eventually(() => since("asked").length > 8, "the guards are asked again", 20000);
+  await eventually(() => since("asked").length > 16, "the guards are asked again", 20000);
   assert.deepEqual(since("job"), []);
   fs.rmSync(`${run.dir}/no database`);
   await eventually(() => since("job").length >= 4, "the calls run", 20000);
   assert.deepEqual(since("job").sort(), guards.flatMap((guard) => [`job ${guard} 1`, `job ${guard} 2`]).sort());
+  // The hook has said yes while the callback crashed. It has run once on this release, and its change has stayed.
+  await eventually(() => since("bill").length, "the charged call runs", 20000);
+  assert.deepEqual([...since("charge"), ...since("bill")], ["charge for bob", "bill paid"]);
   assert.equal(await gateway.metric("requests_acknowledged_lost_total"), 0);
 });

@@ -33,6 +33,8 @@ const DRAWN_REQUESTS = `typed_errors declared_errors spec_arguments retry_on_err
   report_exceptions`.split(/\s+/);
 
 const nodeName = (name) => `${name}@127.0.0.1`;
+// The gateway `usual` runs one call of such a function at a time, so that acknowledged calls can outlast a release.
+const isQueued = (f) => f.isNew && (f.call === "async" || f.call === "none");
 
 // Looks at all that clients receive, and keeps the first failure of each means.
 class Witness {
@@ -96,7 +98,8 @@ class Vault {
     Object.assign(drawn, { log: { access: true } }, !POSIX && { workers: 2 });
     drawn.node.call_way = r.pick(DRAWN["node.call_way"]);
     const start = (settings, name) => this.run.gateway(yaml.dump(settings).replace("'@PORT@'", "@PORT@"), { name });
-    this.gateways = await Promise.all([start(this.settings(), "usual"), start(drawn, "drawn")]);
+    const functions = this.functions.filter(isQueued).map((f) => ({ match: `vault/${f.name}`, max_running: 1 }));
+    this.gateways = await Promise.all([start({ ...this.settings(), functions }, "usual"), start(drawn, "drawn")]);
   }
 
   async compile() {
@@ -225,7 +228,7 @@ class Vault {
   }
 }
 
-// Eve's calls run on the old node when it dies, so their retries find only the new release.
+// Eve's calls run on the old node when it dies, or wait behind those. Then they find only the new release.
 async function deploy(vault, r) {
   const [old, other] = r.chance(0.5) ? NODES : [...NODES].reverse();
   const change = (name, release) => vault.nodes[name].release !== release && vault.restartNode(name, release);
@@ -235,15 +238,25 @@ async function deploy(vault, r) {
   await vault.callAll(changed);
 
   await vault.nodes[old].run(":persistent_term.put(:vault_holds, true)");
+  // Otherwise the gateway would prefer the node that holds no call.
+  assert.equal((await ctl(vault.gateways[0], "cordon", nodeName(other))).code, 0);
   const [calls, from] = [[], vault.notes().length];
   await eventually(async () => {
     const held = vault.notes().slice(from).filter(([, , verdict]) => verdict === "held");
     const isHeld = (f) => held.some(([number]) => Number(number) === f.number);
-    const missing = changed.filter((f) => f.call === "retried" && !isHeld(f));
+    const missing = changed.filter((f) => (f.call === "retried" || isQueued(f)) && !isHeld(f));
     calls.push(...missing.map((f) => vault.call(r, f, "eve", { gateway: vault.gateways[0], holds: true })));
     return missing.length === 0;
-  }, "each retried function runs on the old node");
+  }, "each retried or queued function runs on the old node");
+  const queued = changed.filter(isQueued);
+  const args = { owner: "ada", era: vault.era, holds: false };
+  const enqueue = (f) => vault.clients.isAcknowledged(vault.gateways[0], "eve", f, args);
+  await Promise.all(queued.map((f) => eventually(() => enqueue(f), `the old release admits Eve to ${f.name}`)));
+  await ctl(vault.gateways[0], "uncordon", nodeName(other));
   await vault.nodes[old].kill();
+  // Ada's calls wait behind Eve's. The old release must not be back before those have ended.
+  const isAsync = (f) => f.call === "async";
+  await Promise.all(queued.filter(isAsync).map((f) => vault.call(r, f, "ada", { gateway: vault.gateways[0] })));
   await Promise.all([...calls, vault.startNode(old, 0)]);
 }
 

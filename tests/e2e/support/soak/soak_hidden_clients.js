@@ -133,6 +133,12 @@ class Clients {
     if (url) await this.read(desk.visit(gateway, "GET", url), user, "download");
   }
 
+  // Sends a call, and waits only for its acknowledgement or refusal. The witness hears the rest.
+  async isAcknowledged(gateway, user, { name }, args) {
+    const answer = await this.bySocket(gateway, user, "WebSocket", { name, call: "none", args });
+    return Boolean(answer) && !answer.includes('"success":false');
+  }
+
   // Lets a user enter the room, and resolves with the socket once that has been told who is there.
   async enter(gateway, user, way) {
     const socket = await Socket.open(this.witness, gateway, user, way).catch(() => {});
