@@ -145,7 +145,8 @@ describe("beamgate run", () => {
     const text = (n) => `drain: {timeout_ms: 1234, batch: ${n}}\napplications: [${entry}]\nlisten: {port: 1}\n`;
     fs.writeFileSync(file, text(77));
     const port = await freePort();
-    const ENV_SH = "export RELEASE_DISTRIBUTION=name RELEASE_NODE=other@nowhere.invalid RELEASE_COOKIE=its ERL_AFLAGS=";
+    const cookie = "RELEASE_COOKIE='its\n'"; // as from a Kubernetes secret (N-9601)
+    const ENV_SH = `export RELEASE_DISTRIBUTION=name RELEASE_NODE=other@nowhere.invalid ${cookie} ERL_AFLAGS=`;
     const flags = ["--config", file, "--port", `${port}`, "--trusted-proxy", "private", "--drain-delay-ms", "9"];
     const app = await (await start({ flags, env: { ENV_SH, FORCE_SSL: "true" } })).open();
     const headers = { "x-forwarded-proto": "https", "x-forwarded-for": "10.1.1.1, 203.0.113.7" };

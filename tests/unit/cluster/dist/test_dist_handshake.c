@@ -185,6 +185,38 @@ static void wrong_cookie_fails_on_both_sides(void **state) /* D-04 */
     sides_fini(&a, &b);
 }
 
+/* An Erlang node keeps its line end. Here that is a dialler with with_line_end. */
+static void a_cookie_is_valid_with_and_without_its_own_line_end(void **state) /* N-9601 */
+{
+    static const struct {
+        const char *dialler;
+        bool with_line_end;
+        const char *acceptor;
+        enum handshake_result result;
+    } rows[] = {
+        {"secret\n", true, "secret\n", HS_DONE},   {"secret\r\n", true, "secret\r\n", HS_DONE},
+        {"secret", false, "secret\n", HS_DONE},    {"secret\n", false, "secret", HS_DONE},
+        {"secret\n", true, "secret", HS_FAILED},   {"secret\r\n", true, "secret\n", HS_FAILED},
+        {"Secret\n", true, "secret\n", HS_FAILED}, {"secret", false, "secret \n", HS_FAILED},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct node_identity dialler, acceptor;
+        struct side a, b;
+        assert_int_equal(node_identity_init(&dialler, slice_str(alice.name), slice_str(rows[i].dialler), NULL), BG_OK);
+        assert_int_equal(node_identity_init(&acceptor, slice_str(bob.name), slice_str(rows[i].acceptor), NULL), BG_OK);
+        side_init(&a, HS_DIALLING, &dialler, bob.name);
+        side_init(&b, HS_ACCEPTING, &acceptor, "");
+        a.h.with_line_end = rows[i].with_line_end;
+        converse(&a, &b, 1000);
+        assert_int_equal(b.last, rows[i].result);
+        assert_int_equal(a.last == HS_DONE, rows[i].result == HS_DONE);
+        sides_fini(&a, &b);
+        node_identity_fini(&dialler);
+        node_identity_fini(&acceptor);
+    }
+}
+
 static void challenges_differ_each_time(void **state) /* D-04 */
 {
     (void)state;
@@ -599,6 +631,7 @@ int main(void)
         cmocka_unit_test(over_tls_each_packet_has_a_longer_length),
         cmocka_unit_test(digest_is_that_of_erlang_md5),
         cmocka_unit_test(wrong_cookie_fails_on_both_sides),
+        cmocka_unit_test(a_cookie_is_valid_with_and_without_its_own_line_end),
         cmocka_unit_test(challenges_differ_each_time),
         cmocka_unit_test(bytes_after_the_last_packet_are_left),
         cmocka_unit_test(statuses_mean_what_dist_util_says),
