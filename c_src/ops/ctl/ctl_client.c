@@ -558,13 +558,13 @@ static int ask(const struct invocation *in)
     return rc;
 }
 
-/* Appends the rows of `ctl services`, as far as they come. Returns an exit code, which tells only of the connection. */
-static int read_services(const struct invocation *upgrade, json_t *rows)
+/* Keeps the answer to another command, as far as it comes. Returns an exit code, which tells only of the connection. */
+static int read_quietly(const struct invocation *upgrade, const char *command, json_t *rows, json_t **value)
 {
     struct invocation in = *upgrade;
     struct answer a = {.in = &in, .rows = rows, .is_quiet = true};
     struct buf bytes = {.limit = LINE_MAX_BYTES};
-    in.command = ctl_find(SLICE_LIT("services"));
+    in.command = ctl_find(slice_str(command));
     int fd = connect_to_gateway(&in);
     if (fd < 0)
         return -fd;
@@ -574,22 +574,29 @@ static int read_services(const struct invocation *upgrade, json_t *rows)
         has_more = read_some(&a, fd, &bytes);
     close(fd);
     buf_fini(&bytes);
-    json_decref(a.value);
+    json_decref(*value);
+    *value = a.value;
     return CTL_EXIT_OK;
 }
 
-/* S-208. The comparison is made here, because the parent may be of any earlier release. */
+static int read_condition(const struct invocation *upgrade, struct ctl_condition *c)
+{
+    int rc = read_quietly(upgrade, "services", c->services, &c->health);
+    return rc == CTL_EXIT_OK ? read_quietly(upgrade, "health", c->services, &c->health) : rc;
+}
+
+/* S-208. The comparison is made here, because the parent may be of an earlier release. */
 static int ask_for_upgrade(const struct invocation *in)
 {
-    json_t *before = json_array();
-    json_t *after = json_array();
-    int rc = read_services(in, before);
+    struct ctl_condition before = {.services = json_array()};
+    struct ctl_condition after = {.services = json_array()};
+    int rc = read_condition(in, &before);
     if (rc == CTL_EXIT_OK)
         rc = ask(in);
-    if (rc == CTL_EXIT_OK && read_services(in, after) == CTL_EXIT_OK)
-        ctl_tell_lost_services(before, after);
-    json_decref(before);
-    json_decref(after);
+    if (rc == CTL_EXIT_OK && read_condition(in, &after) == CTL_EXIT_OK)
+        ctl_tell_losses(&before, &after);
+    ctl_condition_fini(&before);
+    ctl_condition_fini(&after);
     return rc;
 }
 

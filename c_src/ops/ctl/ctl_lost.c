@@ -25,7 +25,7 @@ static bool was_served(const json_t *before, const json_t *service)
     return false;
 }
 
-void ctl_tell_lost_services(const json_t *before, const json_t *after)
+static void tell_lost_services(const json_t *before, const json_t *after)
 {
     for (size_t i = 0; i < json_array_size(after); i++) {
         const json_t *service = json_object_get(json_array_get(after, i), "service");
@@ -40,4 +40,41 @@ void ctl_tell_lost_services(const json_t *before, const json_t *after)
             (void)fprintf(stderr, "beamgate ctl: the service %.*s\n", (int)line.len, (const char *)line.data);
         buf_fini(&line);
     }
+}
+
+/* Another figure in the text makes a new finding: more functions may have stopped for the same reason. */
+static bool was_found(const json_t *before, const json_t *finding)
+{
+    for (size_t i = 0; i < json_array_size(before); i++)
+        if (json_equal(json_object_get(json_array_get(before, i), "text"), json_object_get(finding, "text")))
+            return true;
+    return false;
+}
+
+static void tell_new_errors(const json_t *before, const json_t *after)
+{
+    for (size_t i = 0; i < json_array_size(after); i++) {
+        const json_t *finding = json_array_get(after, i);
+        const struct slice severity = slice_optional(json_string_value(json_object_get(finding, "severity")));
+        struct buf line = {0};
+        if (!slice_is(severity, "error") || was_found(before, finding))
+            continue;
+        ctl_put_safe(slice_optional(json_string_value(json_object_get(finding, "text"))), &line);
+        if (buf_ok(&line))
+            (void)fprintf(stderr, "beamgate ctl: health has a new error: %.*s\n", (int)line.len,
+                          (const char *)line.data);
+        buf_fini(&line);
+    }
+}
+
+void ctl_tell_losses(const struct ctl_condition *before, const struct ctl_condition *after)
+{
+    tell_lost_services(before->services, after->services);
+    tell_new_errors(ctl_findings(before->health), ctl_findings(after->health));
+}
+
+void ctl_condition_fini(struct ctl_condition *c)
+{
+    json_decref(c->services);
+    json_decref(c->health);
 }

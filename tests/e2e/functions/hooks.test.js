@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
-const { BeamNode, Run, eventually, freePort, httpGet } = require("../harness");
+const { BeamNode, LINUX_ONLY, Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const { PATHS, call, compile, each, notes, startGateway, startNode } = require("../support/hooks_rig");
 
 const CRASHES = {
@@ -37,6 +37,7 @@ defmodule ByHand do
     note
   end
 
+  def await(note), do: write("#{note} on #{node()}") && SlowBoot.await(note) && note
   def feed(note, info), do: send(info.stream_pid, {:last_result, note}) && {:ok, :"$no_chunk"}
 
   def get_config do
@@ -45,7 +46,9 @@ defmodule ByHand do
       arg_orders: ["note"]}
     fed = %{request_type: "fed", response_type: :stream, request_info: true, mfa: {ByHand, :feed, []},
       result_encoder: {Map, :take, [[:id]]}}
-    {:ok, [Map.merge(usual, fed),
+    slow = %{request_type: "slow", mfa: {ByHand, :await, []}, after_execute: {Guards, :sign},
+      timeout: :persistent_term.get(:timeout, 60_000)}
+    {:ok, [Map.merge(usual, fed), Map.merge(usual, slow),
       ${each(ON_CODE_NODE, (name, field) => `Map.merge(usual, %{request_type: "${name}", ${field}}),`)}]}
   end
 end
@@ -169,4 +172,41 @@ it("an after hook runs on the node that has run the function (E-046)", async () 
   } finally {
     await other.kill();
   }
+});
+
+const OFFER_CHANGES = {
+  "offers another timeout": async (gateway) => {
+    await old.run(":persistent_term.put(:timeout, 90_000)");
+    assert.equal((await ctl(gateway, "pull")).code, 0);
+  },
+  "is taken out of the service": async (gateway) => {
+    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("old@127.0.0.1, ", ""));
+    assert.equal((await ctl(gateway, "reload")).code, 0);
+  },
+};
+
+for (const [what, change] of Object.entries(OFFER_CHANGES))
+  it(`an after hook runs on the node that has run the function, if that ${what} meanwhile (E-046)`, async () => {
+    const name = what.split(" ")[0];
+    const gateway = await startGateway(run, name);
+    const answer = call(gateway, "ada", "slow", name);
+    await eventually(() => notes(run).includes(`${name} on old@127.0.0.1`), "the call runs");
+    await change(gateway);
+    fs.writeFileSync(`${run.dir}/${name}`, "");
+    const { result, error } = await answer;
+    assert.deepEqual([result, error], [[name, "old@127.0.0.1"], null]);
+  });
+
+it("`ctl upgrade` prints only the errors that health has gained (S-208)", { skip: LINUX_ONLY }, async () => {
+  const security = "security: {mfa_allowlist: [Safe, ByHand, Guards, Remote, Map]}";
+  const gateway = await startGateway(run, "upgraded", `workers: 2\n${security}`);
+  const errors = async () => (await ctl(gateway, "health")).out.match(/(?<=error: ).*/g) ?? [];
+  await eventually(async () => (await errors()).filter((text) => /Remote/.test(text)).length === 4, "old errors");
+  const before = await errors();
+  fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("Guards, ", ""));
+  const { code, err } = await ctl(gateway, "upgrade");
+  const gained = (await errors()).filter((text) => !before.includes(text));
+  assert.equal(code, 0);
+  assert.match(gained.join(), /has refused \d+ of the FunConfigs/);
+  assert.deepEqual(err.match(/(?<=health has a new error: ).*/g), gained);
 });
