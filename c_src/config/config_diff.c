@@ -123,12 +123,17 @@ static void note_any(void *ctx, const char *path, bool live)
     *any = true;
 }
 
-static const struct section *section_of(const struct section *outer, const char *key)
+static const struct option *option_of(const struct section *outer, const char *key)
 {
     const struct option *o = outer->options;
     while (strcmp(o->key, key) != 0)
         o++;
-    return o->child;
+    return o;
+}
+
+static const struct section *section_of(const struct section *outer, const char *key)
+{
+    return option_of(outer, key)->child;
 }
 
 bool config_same_service(const struct service_settings *a, const struct service_settings *b)
@@ -157,6 +162,25 @@ static bool same_auth(const struct auth_settings *a, const struct auth_settings 
     bool differ = false;
     run(section_of(section_of(&config_section, "sockets"), "auth"), a, b, note_unless_live, &differ);
     return !differ;
+}
+
+static void report_unless_live(void *report, const char *path, bool live)
+{
+    struct reload_report *r = report;
+    if (live)
+        return;
+    r->changed_count++;
+    buf_printf(&r->changed, "%s\n", path);
+}
+
+void config_report_auth(const struct socket_settings *a, const struct socket_settings *b, uint32_t socket,
+                        struct reload_report *r)
+{
+    struct diff d = {.fn = report_unless_live, .ctx = r};
+    buf_init(&d.path, 0);
+    buf_printf(&d.path, "sockets[%u].auth", socket);
+    diff_items(&d, option_of(section_of(&config_section, "sockets"), "auth"), (const char *)a, (const char *)b, false);
+    buf_fini(&d.path);
 }
 
 bool config_is_auth_option(const struct option *o)

@@ -69,5 +69,5 @@ void limits_reload(struct server *s, const struct server_config *before, const s
     (void)before;
     server_apply_limits(s, now);
     if (!server_apply_bounds(s, now))
-        log_error("server", "no memory for functions[].max_running", "");
+        reload_falls_short(s, "no memory for functions[].max_running");
 }

@@ -108,16 +108,20 @@ int server_start_limiter(struct server *s, struct err *e)
 void server_reset_limits(struct server *s)
 {
     struct err e;
-    if (s->limiter && (set_global(s, &e) != BG_OK || set_api(s, &e) != BG_OK))
-        log_error("config", "rate limits not changed", "reason=\"%s\"", e.text);
+    if (!s->limiter || (set_global(s, &e) == BG_OK && set_api(s, &e) == BG_OK))
+        return;
+    log_error("config", "rate limits not changed", "reason=\"%s\"", e.text);
+    reload_falls_short(s, e.text);
 }
 
 void limiter_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
-    (void)before;
-    (void)now;
+    const uint64_t interval_ms = now->rate_limiter.cleanup_interval_ms;
     worker_changes_limits_reloaded(s->changes);
     server_reset_limits(s);
+    if (s->limiter && interval_ms != before->rate_limiter.cleanup_interval_ms &&
+        timer_arm_in(&s->timers, &s->cleanup_timer, interval_ms * 1000) != BG_OK)
+        reload_falls_short(s, "no memory for the cleanup of the rate limits");
 }
 
 void server_stop_limiter(struct server *s)

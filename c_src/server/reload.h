@@ -3,7 +3,8 @@
  *
  * A part that can: mark its options' rows in options.def LIVE, and add a row to parts[] in reload.c. Read
  * such an option from s->live, which is the newest configuration; all others from s->config, which is the one of the
- * start and so what the gateway runs with.
+ * start and so what the gateway runs with. The live lists inside sockets and applications are the exception: a reload
+ * copies them into s->config (config_entries.c).
  */
 #ifndef BEAMGATE_RELOAD_H
 #define BEAMGATE_RELOAD_H
@@ -19,12 +20,15 @@ struct reload_part {
      * the new configuration is taken. NULL: nothing can fail. Not called twice without apply() or drop() between. */
     int (*prepare)(struct server *s, const struct server_config *now, struct config_report *report);
     /* Takes the new values; s->live is now already. before goes when all parts have applied: no pointer into it may be
-     * kept, unless it is s->config. Does not fail. */
+     * kept, unless it is s->config. Fails only for lack of room, by reload_falls_short(). */
     void (*apply)(struct server *s, const struct server_config *before, const struct server_config *now);
     /* Forgets what prepare() made, since another part failed. Also called for a part whose own prepare() failed.
      * NULL: there is nothing to forget. */
     void (*drop)(struct server *s);
 };
+
+/* Makes the reload that is being applied fail, with this reason. Does nothing outside a reload. */
+void reload_falls_short(struct server *s, const char *reason);
 
 /* Tells whether the last reload has found another cookie in the same file. */
 bool reload_cookie_file_has_changed(const struct server *s, const struct server_config *now);
@@ -40,6 +44,7 @@ void sockets_reload(struct server *s, const struct server_config *before, const 
 /* limit_setup.c */
 void limits_reload(struct server *s, const struct server_config *before, const struct server_config *now);
 /* services.c */
+int services_reload_prepare(struct server *s, const struct server_config *now, struct config_report *report);
 void services_reload(struct server *s, const struct server_config *before, const struct server_config *now);
 
 /* applications.c: the lists of nodes. */

@@ -229,8 +229,10 @@ static bool step_pushed(struct fact_walk *w)
 
 static bool step_services(struct fact_walk *w)
 {
-    static const char *const from[] = {
-        [PULL_CONFIGURED] = "configured", [PULL_ADDED] = "added", [PULL_PUSHED] = "pushed, pulled"};
+    static const char *const from[] = {[PULL_CONFIGURED] = "configured",
+                                       [PULL_RELOADED] = "configured",
+                                       [PULL_ADDED] = "added",
+                                       [PULL_PUSHED] = "pushed, pulled"};
     struct offer_cells c;
     struct config_puller_status p;
     if (!config_puller_next(w->f->puller, &w->pos.at, &p))

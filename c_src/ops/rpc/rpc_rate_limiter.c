@@ -365,7 +365,7 @@ static void put_instance(const struct limiter_api *a, struct buf *out)
     uint64_t global = put_limits(a, true, out);
     pair_key(out, "api_limits");
     uint64_t api = put_limits(a, false, out);
-    pair_uint(out, "cleanup_interval", a->config->rate_limiter.cleanup_interval_ms);
+    pair_uint(out, "cleanup_interval", (*a->live)->rate_limiter.cleanup_interval_ms);
     pair_uint(out, "memory_bytes", rate_limiter_bytes(a->limiter));
     pair_key(out, "ets");
     term_put_map(out, 2);

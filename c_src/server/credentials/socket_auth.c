@@ -337,14 +337,11 @@ static const struct auth_method *prepared_secret(const struct socket_auth *auth,
     return NULL;
 }
 
-void socket_auth_report(const struct server *s, const struct server_config *before, struct reload_report *report)
+void socket_auth_report(const struct server *s, struct reload_report *report)
 {
     for (uint32_t i = 0; i < s->config->sockets_count; i++) {
-        const struct socket_settings *waited = before->auth_waits ? config_socket_at(before, s->sockets[i].path) : NULL;
-        if (waited && s->auth[i].prepared && config_auth_change(waited, s->live) == AUTH_CHANGE_NONE) {
-            report->changed_count++;
-            buf_printf(&report->changed, "sockets[%u].auth\n", i);
-        }
+        if (s->auth[i].prepared)
+            config_report_auth(s->auth[i].in_use->settings, s->auth[i].prepared->settings, i, report);
         for (uint32_t k = 0; k < s->sockets[i].auth_count; k++) {
             const struct auth_method *next = prepared_secret(&s->auth[i], k);
             if (!next || next->secret_hash == s->sockets[i].auth[k].secret_hash)

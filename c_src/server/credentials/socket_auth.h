@@ -17,8 +17,7 @@ void socket_auth_decide(struct server *s, struct server_config *now);
 int socket_auth_prepare(struct server *s, const struct server_config *now, struct config_report *report);
 void socket_auth_apply(struct server *s, const struct server_config *before, const struct server_config *now);
 void socket_auth_drop(struct server *s);
-/* Between the first two: reports as changed what no comparison with `before` shows: each secret_file with a new
- * content, and methods that have waited. */
-void socket_auth_report(const struct server *s, const struct server_config *before, struct reload_report *report);
+/* Between the first two: reports the methods that change, and each secret_file with a new content. */
+void socket_auth_report(const struct server *s, struct reload_report *report);
 
 #endif

@@ -39,6 +39,7 @@ struct limiter_api {
     const struct timers *timers;
     struct telemetry *telemetry;        /* NULL: no events are made */
     const struct server_config *config; /* says who may change limits */
+    const struct server_config *const *live;
 };
 struct rpc_group rpc_rate_limiter(struct limiter_api *a);
 

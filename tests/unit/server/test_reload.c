@@ -169,6 +169,60 @@ static void services_come_change_and_go(void **state)
     end(&r);
 }
 
+static bool says(struct running *r, const char *text)
+{
+    buf_putc(&r->report.messages.text, '\0');
+    return strstr((char *)r->report.messages.text.data, text) != NULL;
+}
+
+/* N-9600 */
+static void a_service_that_a_start_would_refuse_fails_the_reload(void **state)
+{
+    (void)state;
+    struct running r;
+    start(&r, HEAD "log: {level: error}\n");
+    assert_int_equal(reload(&r, HEAD "log: {level: debug}\nservices: [" SERVICE("a", "x@127.0.0.1") ", "
+                                     "{service: b, module: M, function: f, nodes_module: os, nodes_function: cmd}]"),
+                     BG_EINVAL);
+    assert_true(says(&r, "service \"b\": nodes is no list, and no function that may be called"));
+    assert_ptr_equal(r.server->live, r.config);
+    assert_int_equal(services(r.server), 0);
+    assert_int_equal(r.report.changed.len, 0);
+    end(&r);
+}
+
+/* N-9600 */
+static void a_reload_that_runs_out_of_room_fails_and_reports_no_change(void **state)
+{
+    (void)state;
+    struct running r;
+    struct buf text = {0};
+    buf_puts(&text, HEAD "pubsub: {nodes: [");
+    for (unsigned i = 0; i <= 1024; i++)
+        buf_printf(&text, "\"n%u@127.0.0.1:9\",", i);
+    buf_add(&text, "]}", sizeof("]}"));
+    start(&r, HEAD);
+    assert_int_equal(reload(&r, (char *)text.data), BG_ELIMIT);
+    assert_true(r.report.is_partial && says(&r, "cannot stay connected to so many nodes"));
+    assert_int_equal(r.report.changed.len, 0);
+    end(&r);
+    buf_fini(&text);
+}
+
+/* N-9600 */
+static void an_http_api_that_waits_for_its_removal_keeps_its_list(void **state)
+{
+    (void)state;
+    struct running r;
+    start(&r, HEAD "http_api: {path: /api, functions: [a/b]}\n");
+    assert_int_equal(reload(&r, HEAD), BG_OK);
+    assert_true(slice_is(buf_slice(&r.report.restart), "http_api.path\n"));
+    assert_int_equal(r.report.changed_count, 0);
+    assert_int_equal(r.server->live->http_api.functions_count, 1);
+    assert_string_equal(r.server->live->http_api.functions[0], "a/b");
+    end(&r);
+}
+
 /* A function named Mod:f, as pushed by nobody in particular. */
 static void put_function(struct server *s, const char *module)
 {
@@ -251,6 +305,9 @@ int main(void)
         cmocka_unit_test(what_can_change_is_taken_and_the_rest_is_told),
         cmocka_unit_test(a_wrong_file_changes_nothing_and_says_why_line_by_line),
         cmocka_unit_test(services_come_change_and_go),
+        cmocka_unit_test(a_service_that_a_start_would_refuse_fails_the_reload),
+        cmocka_unit_test(a_reload_that_runs_out_of_room_fails_and_reports_no_change),
+        cmocka_unit_test(an_http_api_that_waits_for_its_removal_keeps_its_list),
         cmocka_unit_test(a_stricter_allow_list_removes_functions_at_once),
         cmocka_unit_test(rate_limits_are_replaced),
         cmocka_unit_test(a_server_without_a_file_says_so),
