@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "codec/term/term.h"
 #include "codec/text/base64.h"
 #include "auth/phoenix_token.h"
 
@@ -95,6 +96,36 @@ static void encrypted_tokens_of_erlang_are_judged_as_plug_crypto_does(void **sta
     }
     fclose(f);
     assert_int_equal(rows, 35);
+}
+
+static void a_date_over_a_year_ahead_is_refused(void **state) /* N-9602 */
+{
+    const int64_t year_ms = INT64_C(365) * 86400 * 1000;
+    const struct {
+        int64_t signed_ms;
+        bool is_endless;
+        uint32_t max_age_s;
+        enum token_verdict verdict;
+    } rows[] = {
+        {AT_MS + year_ms, false, 0, TOKEN_OK},   {AT_MS + year_ms + 1, false, 0, TOKEN_NOT_YET},
+        {AT_MS * 1000, false, 0, TOKEN_NOT_YET}, {AT_MS * 1000, true, 60, TOKEN_NOT_YET},
+        {AT_MS * 1000, true, 0, TOKEN_OK}, /* Plug.Crypto reads no date either if the age is :infinity. */
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct buf payload = {0};
+        struct token_content content;
+        buf_putc(&payload, (char)TERM_VERSION);
+        term_put_tuple(&payload, 3);
+        term_put_text(&payload, "ada");
+        term_put_int(&payload, rows[i].signed_ms);
+        if (rows[i].is_endless)
+            term_put_atom(&payload, "infinity");
+        else
+            term_put_int(&payload, 1);
+        assert_int_equal(phoenix_token_payload(&payload, AT_MS, rows[i].max_age_s, &content), rows[i].verdict);
+        buf_fini(&payload);
+    }
 }
 
 static void a_rule_that_cannot_be_gives_no_key(void **state)
@@ -195,6 +226,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(tokens_of_erlang_are_judged_as_plug_crypto_does),
         cmocka_unit_test(encrypted_tokens_of_erlang_are_judged_as_plug_crypto_does),
+        cmocka_unit_test(a_date_over_a_year_ahead_is_refused),
         cmocka_unit_test(a_rule_that_cannot_be_gives_no_key),
         cmocka_unit_test(an_encrypted_token_changed_anywhere_is_refused),
         cmocka_unit_test(an_encrypted_token_of_nothing_is_none),
