@@ -189,4 +189,6 @@ it("hides the errors of a stripped module, and logs why", async () => {
   const fresh = await startGateway(run, settings("spec_arguments: false"), { name: "fresh" });
   assert.equal((await byHttp("close", {}, fresh)).status, 500);
   await fresh.waitLine(/an error stays hidden.*module="?Elixir.Till.*it is stripped/);
+  await byHttp("order", returning('{:error, {:conflict, "taken"}}'), fresh);
+  await fresh.waitLine(/the message of an error is left out.*@spec cannot be read: it is stripped/);
 });

@@ -470,6 +470,12 @@ static const char *why_unread(const struct module_specs *m)
     return m->json.len ? lacks[m->lack].reason : "the node cannot describe it, or its types are too large";
 }
 
+const char *spec_why_unread(struct request *r)
+{
+    const struct module_specs *m = specs_of_call(r);
+    return m ? why_unread(m) : NULL;
+}
+
 static struct spec_payload payload_of(const struct module_specs *m, const struct fun_config *fc, struct slice atom)
 {
     const struct slice of_function = member_for(m->payloads, fc);

@@ -46,6 +46,8 @@ struct spec_payload {
 /* Returns whether the function's @spec, on the node of the request's last call, declares this error atom (E-3201).
  * *payload is filled in only if it does. */
 bool spec_declares_error(struct request *r, struct slice atom, struct spec_payload *payload);
+/* Returns why the specs of that node are not known, or NULL if they are, or if the node has gone. */
+const char *spec_why_unread(struct request *r);
 /* Forgets the cached specs of a node, because it may run other code when it reconnects. An empty name means all
  * nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
