@@ -23,6 +23,7 @@ static struct {
     struct transport *t;
     struct buf *told;
     unsigned seed;
+    int leaver;  /* a client's socket that is closed at the first message; 0: none */
     bool pauses; /* a pause after each message until the next turn, as for a hosted socket with a full window */
 } w;
 
@@ -37,6 +38,9 @@ static void on_message(struct phoenix_socket *s, bool binary, struct slice messa
     buf_printf(w.told, "%s %zu ", binary ? "binary" : "text", message.len);
     buf_add_slice(w.told, message);
     transport_pause(w.t, w.pauses);
+    if (w.leaver)
+        close(w.leaver);
+    w.leaver = 0;
 }
 
 static void on_pong(struct phoenix_socket *s, struct slice payload)
@@ -445,6 +449,29 @@ static void a_restart_ends_the_stream_only_after_the_answer_or_the_timeout(void 
     }
 }
 
+/* The client leaves after the poll, and before the pong for its ping is written (W-015). */
+static void a_pong_that_fails_loses_no_message(void **state)
+{
+    enum { MESSAGES = 140 }; /* more than one turn takes */
+    struct reading o = {0};
+    struct buf stream = {0};
+    int fd[2];
+    (void)state;
+    buf_puts(&stream, "\x89\x80mask");
+    for (unsigned i = 0; i < MESSAGES; i++)
+        buf_puts(&stream, "\x82\x81maskx");
+    open_client(false, false, fd, &o.told);
+    turn(fd[1], &o.sent);
+    assert_int_equal(send(fd[1], stream.data, stream.len, 0), stream.len);
+    w.leaver = fd[1];
+    for (int turns = 0; w.t; turn(-1, &o.sent))
+        assert_true(++turns < 10000);
+    assert_int_equal(o.told.len / strlen("binary 1 x"), MESSAGES);
+    buf_fini(&stream);
+    buf_fini(&o.told);
+    buf_fini(&o.sent);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -453,6 +480,7 @@ int main(void)
         cmocka_unit_test(a_client_that_is_paused_loses_nothing_before_its_end),
         cmocka_unit_test(only_libwebsockets_departs_from_rfc_6455),
         cmocka_unit_test(a_frame_behind_a_waiting_pong_is_sent_or_times_out),
+        cmocka_unit_test(a_pong_that_fails_loses_no_message),
         cmocka_unit_test(a_restart_ends_the_stream_only_after_the_answer_or_the_timeout),
     };
     return cmocka_run_group_tests(tests, start, stop);
