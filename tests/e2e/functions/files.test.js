@@ -171,6 +171,22 @@ for (const host of [NEAR, FAR]) {
   });
 }
 
+it("serves one whole version of a file that is replaced all the time (F-1636)", async () => {
+  const versions = [BYTES.subarray(0, 300_000), BYTES.subarray(100_000, 500_000)];
+  versions.forEach((bytes, i) => fs.writeFileSync(`${run.dir}/version${i}`, bytes));
+  fs.writeFileSync(`${run.dir}/replaced`, versions[1]);
+  await near.run(`replace = &{File.ln("version#{&1}", "next"), File.rename("next", "replaced"), Process.sleep(1)}
+    Process.register(spawn(fn -> Enum.each(Stream.cycle(0..1), replace) end), :replacer)`);
+  try {
+    for (let i = 0; i < 60; i++) {
+      const bytes = await buffer(await get(await exportUrl({ kind: "file", text: "replaced" })));
+      assert.ok(versions.some((version) => version.equals(bytes)), `${bytes.length} bytes of no version`);
+    }
+  } finally {
+    await near.run("Process.exit(Process.whereis(:replacer), :kill)");
+  }
+});
+
 // By FAR, a file always goes in parts.
 it(`gives drawn downloads the same bytes and errors by each way (seed ${SEED}) (F-1636)`, async () => {
   const r = random(SEED);
