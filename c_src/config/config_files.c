@@ -58,12 +58,12 @@ static void check_readable(const char *where, const char *path, size_t max_bytes
     buf_fini(&text);
 }
 
-static void check_secret(const char *path, struct config_report *report)
+static void check_admin_token(const char *path, struct config_report *report)
 {
     struct buf secret;
     buf_init(&secret, 0);
-    int rc = path ? config_secret_file(path, &secret, report) : BG_OK; /* reported */
-    (void)rc;
+    if (path && config_secret_file(path, &secret, report) == BG_OK && memchr(secret.data, '\n', secret.len))
+        config_note(report, false, path, "the token has several lines, which no request can send; write it on one");
     file_wipe(&secret);
 }
 
@@ -96,7 +96,7 @@ int config_check_files(const struct server_config *c, struct config_report *repo
         if (a->down_page && !is_on(a->pages))
             config_note(report, false, "applications[].down_page", "it is not shown, since `pages` is off");
     }
-    check_secret(c->admin.token_file, report);
+    check_admin_token(c->admin.token_file, report);
     check_folder("push.snapshot_file", c->push.snapshot_file, report);
     check_folder("control.socket", c->control.socket, report);
     return report->errors == before ? BG_OK : BG_EINVAL;

@@ -66,6 +66,11 @@ static void check(const struct tls_options *o, const char *where, struct config_
     struct tls_context *tls = o->certificate ? tls_context_new(o, &e) : NULL;
     if (o->certificate && !tls)
         config_note(report, true, where, e.text);
+    if (tls && tls_context_unread(tls)) {
+        err_set(&e, BG_EINVAL, 0, "certificate %s: not all of the chain can be read: %s", o->certificate,
+                tls_context_unread(tls));
+        config_note(report, false, where, e.text);
+    }
     tls_context_free(tls);
 }
 

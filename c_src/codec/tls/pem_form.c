@@ -104,3 +104,16 @@ const char *pem_form_problem(struct slice text, enum pem_wanted wanted)
         return "it is cut short, so an -----END line is missing; copy it again";
     return wanted == PEM_KEY ? key_problem(text) : certificate_problem(text);
 }
+
+const char *pem_form_unread(struct slice text, size_t certificates_read)
+{
+    size_t certificates = 0;
+    for (struct slice rest = text; rest.len > 0; rest = slice_drop(rest, 1))
+        certificates += slice_begins(rest, SLICE_LIT("BEGIN CERTIFICATE-----"));
+    if (memchr(text.ptr, '\0', text.len))
+        return "a part of it is UTF-16 or binary; save all of it as PEM in UTF-8";
+    if (certificates <= certificates_read)
+        return NULL;
+    const char *problem = pem_form_problem(text, PEM_CERTIFICATE);
+    return problem ? problem : "begin each -----BEGIN at the start of a line";
+}

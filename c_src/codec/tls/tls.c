@@ -41,6 +41,7 @@ struct tls_context {
     SSL_CTX *ctx;
     struct tls_context *alternative;               /* the next one of the same port, or NULL */
     struct tls_pair *pairs;                        /* its own certificate if it has one, and then the stored ones */
+    const char *unread;                            /* see tls_context_unread() */
     bool reads_disk;                               /* whether it passes by the files that are in force */
     bool has_own;                                  /* whether the first pair is the certificate of ctx */
     unsigned char ca_digest[SHA256_DIGEST_LENGTH]; /* that of the CA file */
@@ -138,13 +139,18 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
 static bool use_chain(struct tls_context *t, BIO *pem)
 {
     SSL_CTX *ctx = t->ctx;
+    char *text = NULL;
+    const long len = BIO_get_mem_data(pem, &text);
+    size_t count = 1;
     X509 *x = PEM_read_bio_X509_AUX(pem, NULL, no_pass_phrase, NULL);
     bool good = x && SSL_CTX_use_certificate(ctx, x) == 1;
     X509_free(x);
     while (good && (x = PEM_read_bio_X509(pem, NULL, no_pass_phrase, NULL)) != NULL) {
         good = SSL_CTX_add1_chain_cert(ctx, x) == 1;
         X509_free(x);
+        count++;
     }
+    t->unread = good ? pem_form_unread(slice_make(text, (size_t)len), count) : NULL;
     return good && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE; /* That is how the text ends. */
 }
 
@@ -565,6 +571,11 @@ bool tls_context_is_current(const struct tls_context *t)
     const struct tls_validity v = tls_validity_of(SSL_CTX_get0_certificate(t->ctx), false);
     int64_t now = time(NULL);
     return v.expires_s - v.lifetime_s <= now && now <= v.expires_s;
+}
+
+const char *tls_context_unread(const struct tls_context *t)
+{
+    return t->unread;
 }
 
 bool tls_context_has_intermediate(const struct tls_context *t)

@@ -74,6 +74,8 @@ bool tls_context_is_self_signed(const struct tls_context *t);
 bool tls_context_is_current(const struct tls_context *t);
 /* Tells whether its file has a further certificate that is no root. */
 bool tls_context_has_intermediate(const struct tls_context *t);
+/* Returns why a part of the certificate's file was passed over, as a constant, or NULL if none was. */
+const char *tls_context_unread(const struct tls_context *t);
 
 /* What a certificate is worth to the clients of a host, in rising order. Without prefers_trusted none is trusted. */
 enum tls_standing { TLS_UNUSABLE, TLS_UNTRUSTED, TLS_TRUSTED };

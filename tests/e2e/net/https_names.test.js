@@ -263,6 +263,10 @@ it("--check names the form of a wrong certificate or key, and the remedy", () =>
     [fs.readFileSync(`${certs.dir}/shop.csr`), key, /it is a signing request/],
     [crt.replace(/^/gm, "  "), key, /its lines are indented/],
     [crt.replaceAll("\n", "\\n"), key, /in place of line ends/],
+    [crt + `${ca.pem}`.replace(/^/gm, "  "), key, /warning: .*not all of the chain.*its lines are indented/],
+    [`${crt} ${ca.pem}`, key, /warning: .*not all of the chain.*its lines are indented/],
+    [Buffer.concat([Buffer.from(crt), Buffer.from(`${ca.pem}`, "utf16le")]), key, /warning: .*the chain.*UTF-16/],
+    [crt + ca.pem, key, /^(?![^]*not all of the chain)/],
     [key, crt, /may be swapped/],
     [crt, crt, /a certificate but no key/],
     [ca.pem + crt, key, /chain is in the wrong order/],
@@ -279,6 +283,12 @@ it("--check names the form of a wrong certificate or key, and the remedy", () =>
     const pair = { crt: write(run.dir, "wrong.crt", certificate), key: write(run.dir, "wrong.key", itsKey) };
     assert.match(check(`listen: {port: 1, ${ownFiles(pair)}}`), message);
   }
+});
+
+it("--check warns of an admin token that no request can send", () => {
+  const checkToken = (text) => check(`listen: {port: 1}\nadmin: {token_file: ${write(run.dir, "token", text)}}`);
+  assert.match(checkToken("# a comment\nthe-token\n"), /warning: the token has several lines/);
+  assert.doesNotMatch(checkToken("the-token\n\n"), /several lines/);
 });
 
 it("--check warns of an except that can leave nothing out", () => {

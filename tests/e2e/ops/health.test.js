@@ -8,7 +8,7 @@ const http = require("node:http");
 const { after, before, describe, it } = require("node:test");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../harness");
+const { BINARY, ROOT, Run, ctl, eventually, freePort, httpGet, sleep } = require("../harness");
 const rig = require("../support/workers_rig");
 
 let run, certs, ca;
@@ -164,6 +164,19 @@ describe("a health check", { concurrency: true }, () => {
     await shows(gateway, "keys", /^warning: .*cannot be renewed/);
     issuer.down = false;
     await shows(gateway, "keys");
+  });
+
+  it("finds a trusted range that also holds clients, as the check of the file does (N-8704)", async () => {
+    const ranges = { "0.0.0.0/0": 1, "10.0.0.0/7": 1, "::/0": 1, "fc00::/6": 1, "10.0.0.0/8": 0, private: 0 };
+    for (const [i, [range, count]] of Object.entries(ranges).entries()) {
+      const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {port: @PORT@, trusted_proxies: [192.0.2.1, "${range}"]}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: api}]}]`;
+      const gateway = await run.gateway(text, { name: `range${i}` });
+      const warnings = (output) => output.split(`${range} also holds your clients`).length - 1;
+      assert.deepEqual([warnings(gateway.log()), warnings((await ctl(gateway, "health")).out)], [count, count], range);
+      await gateway.stop();
+    }
   });
 
   it("finds a file of keys that has become unusable", async () => {

@@ -115,6 +115,7 @@ static void only_a_doubtful_secret_gets_a_warning(void **state)
          "auth[0].salt: holds a no-break space"},
         {BASE "node: {cookie: !vault \"${T_SECRET}\"}\n", "F:3: warning: a tag (!name) has no effect"},
         {BASE "push: {token: $PUSH_TOKEN}\n", "a variable is written ${NAME}"},
+        {BASE "push: {token: System.get_env(\"PUSH_TOKEN\")}\n", "a variable is written ${NAME}"},
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
