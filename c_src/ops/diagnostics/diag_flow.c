@@ -130,7 +130,7 @@ static const struct phase {
     {"decode", "The payload's fields are read and checked", NULL},
     {"config_lookup", "The function is looked up by service, request_type and version", NULL},
     {"hooks_before", "Hook, asked on the service node: ", "before_execute"},
-    {"permission", "The user and his roles are checked", NULL},
+    {"permission", "The user and the roles are checked", NULL},
     {"rate_limit", "The request is counted by each limit", NULL},
     {"argument_validation", "Arguments are checked and converted to terms", NULL},
     {"node_selection", "One of the nodes is chosen: ", "choose_node_mode"},
