@@ -5,6 +5,8 @@
  * Every call is first written as for erpc, and is taken from there if it is small and the runner has room. So whatever
  * keeps a call from the runner leaves it a call by erpc. The runner itself is a call that lasts as long as its process.
  *
+ * A link has one runner: it needs less time for a call than the gateway's loop does, and each worker has its own link.
+ *
  * Invariant: a call is sent at most once, and a batched call ends no later than its runner.
  */
 #include "remote_call_internal.h"
