@@ -36,8 +36,8 @@ defmodule Beamgate.Docs do
       extras: Enum.map(pages, &copy/1),
       groups_for_extras: for({title, members} <- groups, do: {title, Enum.map(members, &copy/1)}),
       assets: %{assets() => "assets"},
-      # The specification names private functions of OTP and Elixir on purpose.
-      skip_undefined_reference_warnings_on: &String.starts_with?(&1 || "", "internals-"),
+      # These pages name private functions of OTP and Elixir on purpose.
+      skip_undefined_reference_warnings_on: &String.starts_with?(&1 || "", ["internals-", "reference-"]),
       # These functions exist only on the gateway.
       skip_code_autolink_to: &(&1 =~ ~r/^Beamgate\.[a-z]/),
       before_closing_body_tag: %{html: @diagrams}
