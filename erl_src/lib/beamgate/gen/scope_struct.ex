@@ -40,27 +40,33 @@ defmodule Beamgate.Gen.ScopeStruct do
   def check!(app, %{user: user, caller: caller} = login, structs) do
     needed = if app.scopes == [], do: Enum.find(structs, login.scope, &named_scope?/1), else: login.scope
 
-    cond do
-      needed != caller.module and built_by_caller?(app, caller) ->
-        Mix.raise("""
-        Expected scope/1 in #{caller.path} to return a %#{inspect(needed)}{}, but it builds a %__MODULE__{}.
-        Return #{inspect(needed)}.for_#{user}(#{user}) there. In your existing services, put that struct in place of \
-        #{inspect(caller.module)}'s, in scope: and in the specs. Then run this task again\
-        """)
+    builds_another = needed != caller.module and built_by_caller?(app, caller)
+    # Once the Caller is mended, the task looks for the struct itself.
+    chosen = if builds_another and app.scopes == [], do: find(app, user), else: login.scope
 
-      needed != login.scope ->
-        Mix.raise("""
-        Expected :scopes to list #{inspect(needed)}, which the context takes, but the application has no such setting.
-        Make sure that it has a field #{user} and a for_#{user}/1. Then add this to config/config.exs, \
-        and run this task again:
-
-            config #{inspect(app.name)}, :scopes,
-              #{user}: [default: true, module: #{inspect(needed)}, access_path: [:#{user}, :#{login.id}], \
-        schema_key: :#{user}_id]
-        """)
-
-      true ->
-        :ok
+    case for({true, advise} <- [{builds_another, &return_it/3}, {needed != chosen, &list_it/3}], do: advise) do
+      [] -> :ok
+      fixes -> Mix.raise(Enum.map_join(fixes, "\n", & &1.(app, login, needed)) <> "\nThen run this task again")
     end
+  end
+
+  @spec return_it(App.t(), Beamgate.Gen.Login.t(), module()) :: String.t()
+  defp return_it(_app, %{user: user, caller: caller}, needed) do
+    """
+    Expected scope/1 in #{caller.path} to return a %#{inspect(needed)}{}, but it builds a %__MODULE__{}.
+    Return #{inspect(needed)}.for_#{user}(#{user}) there. In your existing services, put that struct in place of \
+    #{inspect(caller.module)}'s, in scope: and in the specs.
+    """
+  end
+
+  @spec list_it(App.t(), Beamgate.Gen.Login.t(), module()) :: String.t()
+  defp list_it(app, %{user: user, id: id}, needed) do
+    """
+    Expected :scopes to list #{inspect(needed)}, which the context takes, but the application has no such setting.
+    Make sure that it has a field #{user} and a for_#{user}/1, and add this to config/config.exs:
+
+        config #{inspect(app.name)}, :scopes,
+          #{user}: [default: true, module: #{inspect(needed)}, access_path: [:#{user}, :#{id}], schema_key: :#{user}_id]
+    """
   end
 end
