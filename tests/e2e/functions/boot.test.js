@@ -1,5 +1,5 @@
 // Acknowledged calls wait for a node that restarts and boots, keep their order, and say what they waited for (E-174 to
-// E-176, O-170).
+// E-176, O-170, E-9901).
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -524,7 +524,7 @@ static void catching_up_ends_at_half_of_the_clients_limit(void **state)
     assert_int_equal(refusals(), 3);
 }
 
-/* ---- nodes that boot (E-9510, E-9511) ---- */
+/* ---- nodes that boot (E-9510, E-9511, E-9902) ---- */
 
 static void acknowledged_calls_wait_for_the_end_of_a_boot(void **state)
 {
