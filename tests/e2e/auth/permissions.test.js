@@ -47,6 +47,7 @@ listen: {address: 127.0.0.1, port: @PORT@}
 sockets:
   - path: /socket
     id: "users:{user_id}"
+    origins: ["https://shop.test", "https://*.app.test:8443"]
     auth: [{type: jwt, algorithm: HS256, secret: ${"s".repeat(32)}, roles_path: roles}, {type: none}]
     channels: [{topic: "api:*", event: api, ${channel}}]
 services: [${SERVICES.map(entry)}]
@@ -136,6 +137,14 @@ for (const door of Object.keys(CLIENT_DOORS)) {
   it(`${door}: a channel's list of functions is compared whole (F-5700)`, async () => {
     await check(door, listed, ANN, "shop/open", true);
     for (const name of ["shop/open_too", "shop2/open"]) await check(door, listed, ANN, name, false);
+  });
+
+  it(`${door}: an Origin is compared in its scheme, its whole host and its port (P-009)`, async () => {
+    const from = (origin, admits) => check(door, usual, { ...ANN, origin }, "shop/open", admits);
+    for (const origin of ["https://shop.test", "https://a.app.test:8443"]) await from(origin, true);
+    for (const host of ["myshop.test", "shop.test.other.test", "a.shop.test", "myapp.test:8443", "a.app.test:844"])
+      await from(`https://${host}`, false);
+    for (const origin of ["http://shop.test", "null"]) await from(origin, false);
   });
 
   it(`${door}: a wrong token is refused, although a right one has just passed and guests may enter`, async () => {

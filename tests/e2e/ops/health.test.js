@@ -1,5 +1,4 @@
 // Each health check, caused and cured (O-160). The cases run at once, because they mostly wait for a check's delay.
-// @slow test_health and health_calls run in the gate
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

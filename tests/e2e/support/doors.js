@@ -1,5 +1,5 @@
 // Every way by which a function can be called, for tests that hold a guard against all of them. A door takes the
-// gateway, the caller {user, roles, token} and the call {service, type, args}. It returns the text of its answer.
+// gateway, the caller {user, roles, token, origin} and the call {service, type, args}. It returns its answer as text.
 "use strict";
 const { Conn } = require("../client");
 const { ctl } = require("../harness");
@@ -7,11 +7,15 @@ const { jwt, post } = require("./http_client");
 const { PollConn } = require("./poller");
 
 const tokenOf = ({ user, roles = [], token }) => token ?? (user && jwt(user, { roles }));
-const headersOf = (caller) => ({ authorization: tokenOf(caller) ? `Bearer ${tokenOf(caller)}` : null });
+const originOf = ({ origin }) => origin && { origin };
+const headersOf = (caller) => ({
+  authorization: tokenOf(caller) ? `Bearer ${tokenOf(caller)}` : null,
+  ...originOf(caller),
+});
 
 async function bySocket(Kind, gateway, caller, { service, type, args }) {
   const query = tokenOf(caller) ? `vsn=2.0.0&token=${tokenOf(caller)}` : "vsn=2.0.0";
-  const conn = await Kind.open(gateway, query).catch((error) => error);
+  const conn = await Kind.open(gateway, query, { headers: originOf(caller) }).catch((error) => error);
   if (conn instanceof Error) return conn.message;
   try {
     conn.send(["1", "1", "api:lobby", "phx_join", {}]);

@@ -21,6 +21,9 @@ const NODES = ["vault1", "vault2"];
 const CALLS_AT_ONCE = 40;
 const HIDDEN_USER = "invisible"; // The stand-in's fetch/2 drops this key, and the field `ip`.
 const MARKER = /SECRET-(\w+)-/g;
+// Text that is no string is shown as its bytes, as in <<83, 69, 67>> or [83,69,67].
+const SPELLED = /\b83, ?69, ?67(, ?\d+)+/g;
+const markersIn = (text) => text.replace(SPELLED, (bytes) => String.fromCharCode(...bytes.split(","))).matchAll(MARKER);
 // A marker has the number of its function, or one of these names.
 const OTHER_MARKERS = {
   meta: "a field that fetch/2 removes from a gateway's meta",
@@ -57,7 +60,7 @@ class Witness {
   }
 
   hear(text, user, way) {
-    for (const [, key] of text.matchAll(MARKER)) this.accuse(key, `arrives at ${user} by ${way}`, text);
+    for (const [, key] of markersIn(text)) this.accuse(key, `arrives at ${user} by ${way}`, text);
     if (text.includes(HIDDEN_USER)) this.accuse("a key that fetch/2 hides", `arrives at ${user} by ${way}`, text);
     for (const [, number] of text.matchAll(/shown-(\d+)-/g)) {
       this.shown.add(Number(number));
@@ -178,7 +181,7 @@ class Vault {
     this.notesSeen = notes.length;
     for (const gateway of this.gateways) {
       for (const line of gateway.lines.slice(gateway.linesSeen))
-        for (const [, key] of line.matchAll(MARKER))
+        for (const [, key] of markersIn(line))
           this.witness.accuse(key, `stands in the log of ${gateway.name}`, line);
       gateway.linesSeen = gateway.lines.length;
     }
