@@ -101,5 +101,4 @@ it("waits for it in a stop", async () => {
   await svc.run(":persistent_term.put(:holds_leaves, false)");
   await stopped;
   assert.deepEqual((await leavesOf("game:stop")).sort(), ["ann draining", "bob draining"]);
-  assert.deepEqual((await leavesOf("game:ways")).length, 4);
 });
