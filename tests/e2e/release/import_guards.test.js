@@ -1,6 +1,5 @@
 // `beamgate --import` opens nothing that the old gateway may have guarded (N-075). With PHOENIX_GEN_API set, as by
 // `make phoenix T=gen-api`, that gateway has the real library, and else the stand-in.
-// @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -9,7 +8,7 @@ const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
 const { BINARY, Run, eventually } = require("../harness");
-const { GUARDED, channelsOf, compileOdd, compileOld, startOld, topicsOf } = require("../support/old_gateway");
+const { GUARDED, OPEN, channelsOf, compileOdd, compileOld, startOld, topicsOf } = require("../support/old_gateway");
 const { realNode } = require("../../gen_api/service");
 
 const REAL = Boolean(process.env.PHOENIX_GEN_API);
@@ -75,7 +74,7 @@ after(() => run?.stop());
 
 it("shuts and names each channel whose requests or results meet code of the application", async () => {
   assert.deepEqual(topicsWith(SHUT), GUARDED);
-  assert.deepEqual(topicsWith("event: api\n"), [...GUARDED, "other_clauses", "plain", "public"].sort());
+  assert.deepEqual(topicsWith("event: api\n"), [...GUARDED, ...OPEN].sort());
   assert.equal(imported.err.match(/may do more than the library|No way from an event/g).length, GUARDED.length);
   assert.match(imported.err, /^- handle_in\/3 of "Odd.Wrapped" .* refused until you remove/m);
   assert.match(imported.err, /^- handle_info\/2 of "Odd.Masks"/m);
@@ -83,6 +82,17 @@ it("shuts and names each channel whose requests or results meet code of the appl
   assert.equal(code, 78);
   assert.match(err, new RegExp(`--import wrote "${SHUT}" in sockets.* the comment above.* then remove the line`));
   assert.doesNotMatch(err, /unknown key/);
+});
+
+it("names what a channel does besides calls, and what replaces it (N-9800)", () => {
+  const named = (pattern) => [...imported.err.matchAll(pattern)].map(([, name]) => name).sort().join(" ");
+  assert.equal(
+    named(/^- The clauses that "Odd.(\w+)" adds to handle_info\/2 will not run/gm),
+    "Body Deferred Masks OtherClauses SetsUser Stops TwoEvents Works",
+  );
+  assert.equal(named(/^- terminate\/2 of "Odd.(\w+)" will not run.*`leave_function`/gm), "Works");
+  assert.equal(named(/^- "Odd.(\w+)" tracks its clients in "Odd.Presence".*`presence`/gm), "Works");
+  assert.equal(named(/^- (handle_ca\S+) of "Odd.Works" will not run/gm), "handle_call/3 handle_cast/2");
 });
 
 it("lets clients name their user, or have none, only where the library's options say so", () => {

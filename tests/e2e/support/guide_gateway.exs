@@ -1,4 +1,5 @@
 # A gateway with the real PhoenixGenApi that uses rate limits, versions and relay groups as the library's guide does.
+# It also has a login, a hook, and a channel with Presence and terminate/2.
 
 defmodule Guide.ChatChannel do
   use Phoenix.Channel
@@ -17,17 +18,63 @@ defmodule Guide.ChatChannel do
   # GATEWAY_JOIN
 end
 
+defmodule Guide.Presence do
+  use Phoenix.Presence, otp_app: :compatibility, pubsub_server: Guide.PubSub
+  def fetch(_topic, all), do: Map.new(all, fn {id, entry} -> {id, Map.put(entry, :name, String.capitalize(id))} end)
+end
+
+defmodule Guide.Staff do
+  def role("ann"), do: :dispatcher
+  def role(_user), do: :driver
+  def mask(_request, _config, response), do: %{response | result: "masked"}
+end
+
+defmodule Guide.RoomChannel do
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "api"
+
+  def join("room:" <> _, _payload, socket) do
+    send(self(), :after_join)
+    {:ok, assign(socket, :role, Guide.Staff.role(socket.assigns.user_id))}
+  end
+
+  def handle_info(:after_join, socket) do
+    {:ok, _} = Guide.Presence.track(socket, socket.assigns.user_id, %{role: socket.assigns.role})
+    push(socket, "presence_state", Guide.Presence.list(socket))
+    {:noreply, socket}
+  end
+
+  def terminate(_reason, socket), do: Guide.Endpoint.broadcast(socket.topic, "left", %{user: socket.assigns.user_id})
+
+  # ROOM_FUNCTIONS
+end
+
 defmodule Guide.Socket do
   use Phoenix.Socket
   channel("api:*", Compatibility.Channel)
   channel("chat:*", Guide.ChatChannel)
-  def connect(params, socket, _info), do: {:ok, assign(socket, :user_id, params["user_id"])}
+  channel("room:*", Guide.RoomChannel)
+
+  def connect(%{"token" => token}, socket, _info) do
+    with {:ok, user} <- Phoenix.Token.verify(socket, "user socket", token), do: {:ok, assign(socket, :user_id, user)}
+  end
+
   def id(_socket), do: nil
+end
+
+defmodule Guide.Login do
+  def init(options), do: options
+
+  def call(%{path_info: ["login", user]} = conn, _),
+    do: Plug.Conn.send_resp(conn, 200, Phoenix.Token.sign(conn, "user socket", user))
+
+  def call(conn, _), do: Plug.Conn.send_resp(conn, 404, "")
 end
 
 defmodule Guide.Endpoint do
   use Phoenix.Endpoint, otp_app: :compatibility
   socket("/socket", Guide.Socket, websocket: true)
+  plug(Guide.Login)
 end
 
 # Each function has one call of the library, which the test turns into an rpc if the import names it.
@@ -45,7 +92,7 @@ defmodule Guide.Admin do
   def relay(request), do: PhoenixGenApi.Relay.handle_relay(request, nil)
 end
 
-defmodule Guide do
+defmodule Guide.Chat do
   alias PhoenixGenApi.Structs.{FunConfig, Request}
 
   # The library calls handle_relay/2 with a FunConfig's arguments, so its own gateway needs this function around it.
@@ -55,18 +102,7 @@ defmodule Guide do
     {:ok, response.success}
   end
 
-  def start(port) do
-    service = %{service: "users", nodes: [:"svc@127.0.0.1"], module: Users, function: :configs, args: []}
-    limit = %{service: "users", request_type: "report", key: :user_id, max_requests: 1, window_ms: 600_000}
-    http = [ip: {127, 0, 0, 1}, port: port]
-    endpoint = [adapter: Bandit.PhoenixAdapter, http: http, server: true, pubsub_server: Guide.PubSub]
-    Application.put_env(:phoenix_gen_api, :gen_api, service_configs: [service])
-    Application.put_env(:phoenix_gen_api, :rate_limiter, api_limits: [limit])
-    Application.put_env(:compatibility, Guide.Endpoint, endpoint)
-    {:ok, _} = Application.ensure_all_started(:compatibility)
-    {:ok, pid} = Supervisor.start_link([{Phoenix.PubSub, name: Guide.PubSub}, Guide.Endpoint], strategy: :one_for_one)
-    Process.unlink(pid)
-
+  def configs do
     config = %FunConfig{
       service: "chat",
       request_type: "send_message",
@@ -80,7 +116,24 @@ defmodule Guide do
       check_permission: :any_authenticated
     }
 
-    :ok = PhoenixGenApi.ConfigDb.add(config)
-    :ok = PhoenixGenApi.ConfigDb.add(%{config | request_type: "say", mfa: {Guide, :say, []}, request_info: true})
+    [config, %{config | request_type: "say", mfa: {Guide.Chat, :say, []}, request_info: true}]
+  end
+end
+
+defmodule Guide do
+  def start(port, secret) do
+    service = %{service: "users", nodes: [:"svc@127.0.0.1"], module: Users, function: :configs, args: []}
+    limit = %{service: "users", request_type: "report", key: :user_id, max_requests: 1, window_ms: 600_000}
+    http = [ip: {127, 0, 0, 1}, port: port]
+    endpoint = [adapter: Bandit.PhoenixAdapter, http: http, server: true, pubsub_server: Guide.PubSub]
+    Application.put_env(:phoenix_gen_api, :gen_api, service_configs: [service])
+    Application.put_env(:phoenix_gen_api, :rate_limiter, api_limits: [limit])
+    Application.put_env(:compatibility, Guide.Endpoint, [secret_key_base: secret] ++ endpoint)
+    {:ok, _} = Application.ensure_all_started(:compatibility)
+    children = [{Phoenix.PubSub, name: Guide.PubSub}, Guide.Presence, Guide.Endpoint]
+    {:ok, pid} = Supervisor.start_link(children, strategy: :one_for_one)
+    Process.unlink(pid)
+
+    for config <- Guide.Chat.configs(), do: :ok = PhoenixGenApi.ConfigDb.add(config)
   end
 end

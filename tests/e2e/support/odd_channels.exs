@@ -27,6 +27,29 @@ defmodule Odd.OtherClauses do
   def join(_, _, s), do: {:ok, s}
 end
 
+defmodule Odd.Presence do
+  def track(_socket, _key, _meta), do: :ok
+  def untrack(_socket, _key), do: :ok
+end
+
+defmodule Odd.Works do
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "api"
+  def handle_info(:after_join, s), do: track(s)
+  defp track(s), do: {Odd.Presence.track(s, "key", %{}), s}
+  def handle_call(_, _, s), do: {:reply, :ok, s}
+  def handle_cast(_, s), do: {:noreply, s}
+  def terminate(_, _), do: :ok
+  def join(_, _, s), do: {:ok, s}
+end
+
+defmodule Odd.Stops do
+  use Phoenix.Channel
+  use PhoenixGenApi, event: "api"
+  def handle_info(:kick, s), do: {:stop, :normal, s}
+  def join(_, _, s), do: {:ok, s}
+end
+
 defmodule Odd.Head do
   use Phoenix.Channel
   def handle_in("api", %{"service" => "admin"}, s), do: {:reply, :error, s}
@@ -136,7 +159,7 @@ defmodule Odd.Elsewhere do
 end
 
 defmodule Odd.Socket do
-  for name <- ~w(plain public other_clauses head any_event prefix wrapped
+  for name <- ~w(plain public other_clauses works stops head any_event prefix wrapped
                  inner masks mutes listens sets_user body two_events closure deferred elsewhere) do
     def __channel__(unquote(name)), do: {unquote(Module.concat(Odd, Macro.camelize(name))), []}
   end

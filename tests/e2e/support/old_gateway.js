@@ -49,6 +49,8 @@ async function startOld(run, name, settings) {
 // The topics of odd_channels.exs whose requests or results meet code of the application.
 const GUARDED =
   "any_event body closure deferred elsewhere head inner masks mutes prefix sets_user two_events wrapped".split(" ");
+// Those whose calls meet only the library.
+const OPEN = ["other_clauses", "plain", "public", "stops", "works"];
 
 // The lines of each channel of an imported file, by its topic.
 const channelsOf = (file) =>
@@ -71,12 +73,13 @@ async function tellsChannelsApart(run, elixir) {
   const { stdout } = await promisify(execFile)(BINARY, args, { env: run.env });
   await old.kill();
   assert.deepEqual(topicsOf(stdout, "remove_this_line_when_done"), GUARDED);
-  assert.deepEqual(topicsOf(stdout, "event: api\n"), [...GUARDED, "other_clauses", "plain", "public"].sort());
+  assert.deepEqual(topicsOf(stdout, "event: api\n"), [...GUARDED, ...OPEN].sort());
   assert.deepEqual(topicsOf(stdout, "join_module"), []);
   for (const option of ["override_user_id", "require_verified_user_id"])
     assert.deepEqual(topicsOf(stdout, `${option}: false`), ["public"]);
 }
 
 module.exports = {
-  GUARDED, channelsOf, tellsChannelsApart, topicsOf, compileOdd, compileOld, compileStripped, elixirText, startOld,
+  GUARDED, OPEN, channelsOf, tellsChannelsApart, topicsOf, compileOdd, compileOld, compileStripped, elixirText,
+  startOld,
 };
