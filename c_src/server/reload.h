@@ -28,7 +28,13 @@ struct reload_part {
 };
 
 /* Makes the reload that is being applied fail, with this reason. Does nothing outside a reload. */
-void reload_falls_short(struct server *s, const char *reason);
+static inline void reload_falls_short(struct server *s, const char *reason)
+{
+    if (!s->applying || s->applying->is_partial)
+        return;
+    s->applying->is_partial = true;
+    config_note(&s->applying->messages, true, "reload", reason);
+}
 
 /* Tells whether the last reload has found another cookie in the same file. */
 bool reload_cookie_file_has_changed(const struct server *s, const struct server_config *now);
