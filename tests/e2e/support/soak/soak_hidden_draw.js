@@ -76,10 +76,11 @@ const FORMS = {
   "as a thrown stream": { fits: isExposedStream, wrap: (items) => unlessAda(`throw(${items})`, items) },
 };
 
-// An error whose details the @spec spells out, so that they reach the client.
-const inError = (record) => ({
-  error: "{:conflict, String.t(), %{by: [term]}}",
-  wrap: (value) => unlessAda(`{:error, {:conflict, "taken", %{by: [${record}]}}}`, value),
+// None of these types lets a struct through (E-9504), and the last only looks as if it did.
+const RECORD_TYPES = ["term", "map", "%{secret: String.t()}"];
+const withRecordInError = (r) => ({
+  error: `{:conflict, String.t(), %{by: [${r.pick(RECORD_TYPES)}]}}`,
+  wrap: (value) => unlessAda('{:error, {:conflict, "taken", %{by: [%Vault.Record{secret: secret}]}}}', value),
 });
 
 // A means returns what differs from a plain function. `value` is Elixir, with `shown`, `secret` and `user`. `allow` and
@@ -99,9 +100,9 @@ const MEANS = {
   "fields, for a record in an error": {
     styles: EXPOSED,
     calls: ANSWERED,
-    draw: () => ({ value: RECORD, options: ["fields: [:shown]"], ...inError("%Vault.Record{secret: secret}") }),
+    draw: (r) => ({ value: RECORD, options: ["fields: [:shown]"], ...withRecordInError(r) }),
   },
-  "a JSON encoder, for a struct in an error": { styles: EXPOSED, calls: ANSWERED, draw: () => inError(ROW) },
+  "a record in an error": { styles: EXPOSED, calls: ANSWERED, draw: withRecordInError },
   "a JSON encoder": {
     hasForms: true,
     calls: ANSWERED,
