@@ -4,8 +4,9 @@
 %% stamp of a module, or what an encoder writes for one struct. The stamps alone are not enough, because an encoder may
 %% call any module, read a setting, or fail while the application starts.
 %%
-%% The services of an application lead to the same structs. So the questions of one round of a gateway look at each fact
-%% once, and all questions share what has been decoded from a file. A table holds both for a few seconds.
+%% The services of an application lead to the same structs, and the workers of a gateway ask for the same services. So a
+%% look at a fact serves each round of questions that has begun before it, and all questions share what has been decoded
+%% from a file. A table holds both for a few seconds.
 -module(beamgate_docs_cache).
 
 -export([answer/3, observe/1, decoded/3, once/2]).
@@ -23,7 +24,8 @@
 %% Returns the kept answer to the question, or else what Describe returns.
 -spec answer(Question :: term(), round(), Describe :: fun(() -> binary())) -> binary().
 answer(Question, Round, Describe) ->
-    put(round, Round),
+    put(is_in_round, Round =/= none),
+    put(round_began, shared({round, Round}, fun() -> {true, now_mark()} end)),
     Answer = fun() -> kept_or_new({beamgate_answer, ?MODULE, Question}, Describe) end,
     %% The workers of all gateways ask the same at the same time, and only the first one does the work.
     Name = list_to_atom("beamgate_describes_" ++ integer_to_list(erlang:phash2(Question))),
@@ -56,7 +58,19 @@ kept_or_new(Key, Describe) ->
 observe(Fact) -> once({fact, Fact}, fun() -> current(Fact) end).
 
 -spec current(fact()) -> term().
-current(Fact) -> shared({get(round), Fact}, fun() -> {true, look_at(Fact)} end).
+current(Fact) ->
+    Began = get(round_began),
+    case lookup(Fact) of
+        [{_, {At, Value}}] when At > Began -> Value;
+        _ ->
+            At = now_mark(),
+            Value = look_at(Fact),
+            insert(Fact, {At, Value}),
+            Value
+    end.
+
+-spec now_mark() -> integer().
+now_mark() -> erlang:unique_integer([monotonic]).
 
 -spec look_at(fact()) -> term().
 look_at({stamp, Module}) -> element(1, beamgate_docs_code:read(Module));
@@ -85,18 +99,26 @@ once(Key, Compute) ->
         Value -> Value
     end.
 
-%%% What questions share. The table may end at any moment.
+%%% What the questions of rounds share. The table may end at any moment.
 
 -spec shared(Key :: term(), fun(() -> {MayShare :: boolean(), Value})) -> Value.
 shared(Key, Find) ->
-    IsInRound = is_integer(get(round)),
-    case IsInRound andalso try ets:lookup(?TABLE, Key) catch error:badarg -> open_table() end of
+    case lookup(Key) of
         [{_, Value}] -> Value;
         _ ->
             {MayShare, Value} = Find(),
-            _ = IsInRound andalso MayShare andalso try ets:insert(?TABLE, {Key, Value}) catch error:badarg -> false end,
+            _ = MayShare andalso insert(Key, Value),
             Value
     end.
+
+-spec lookup(Key :: term()) -> [{term(), term()}] | boolean().
+lookup(Key) -> is_in_round() andalso try ets:lookup(?TABLE, Key) catch error:badarg -> open_table() end.
+
+-spec insert(Key :: term(), term()) -> boolean().
+insert(Key, Value) -> is_in_round() andalso try ets:insert(?TABLE, {Key, Value}) catch error:badarg -> false end.
+
+-spec is_in_round() -> boolean().
+is_in_round() -> get(is_in_round) =:= true.
 
 -spec open_table() -> boolean().
 open_table() ->

@@ -72,6 +72,16 @@ defmodule DocsCacheTest do
     assert reads.([Cyclic2, Cyclic3, Cyclic4]) < 2.5 * reads.([Cyclic2])
   end
 
+  test "rounds that overlap share a look, and a later round takes its own" do
+    on_exit(fn -> Application.delete_env(:docs_cache, :key) end)
+    [early, late] = [new_round(), new_round()]
+    Application.put_env(:docs_cache, :key, fn -> "old" end)
+    assert answer(Configured, early) =~ "old"
+    Application.put_env(:docs_cache, :key, fn -> "new" end)
+    assert answer(Configured, late) =~ "new"
+    assert answer(Configured, early) =~ "new"
+  end
+
   test "structs that lead to each other are given up as soon as they are too long to write out" do
     assert calls({:beamgate_docs_struct, :schema, 3}, fn -> send(self(), answer(Cyclic5)) end) < 150
     assert_received json when is_binary(json)

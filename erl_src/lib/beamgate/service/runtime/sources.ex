@@ -5,7 +5,7 @@ defmodule Beamgate.Service.Runtime.Sources do
 
   @typedoc "The code path, and each module with its file and its checksums. That of the code does not cover types."
   @type t :: {non_neg_integer(), %{module() => stamp()}}
-  @typep stamp :: {code :: binary() | nil, path :: charlist() | nil, file :: non_neg_integer()}
+  @typep stamp :: {code :: binary() | nil, path :: charlist() | nil, file :: non_neg_integer(), status :: tuple() | nil}
 
   @doc "Returns the result of `read`, and the modules that it has named to `beam/1` or `note/1`."
   @spec record((() -> result)) :: {result, t()} when result: var
@@ -21,10 +21,13 @@ defmodule Beamgate.Service.Runtime.Sources do
   @doc "Returns the contents of a module's file."
   @spec beam(module()) :: {:ok, binary()} | :error
   def beam(module) do
+    now = :os.system_time(:second)
     {path, beam} = search(module)
 
-    with %{} = stamps when not is_map_key(stamps, module) <- Process.get(__MODULE__),
-         do: Process.put(__MODULE__, Map.put(stamps, module, {checksum(module), path, :erlang.crc32(beam)}))
+    with %{} = stamps when not is_map_key(stamps, module) <- Process.get(__MODULE__) do
+      stamp = {checksum(module), path, :erlang.crc32(beam), settled(status(path), now)}
+      Process.put(__MODULE__, Map.put(stamps, module, stamp))
+    end
 
     if path, do: {:ok, beam}, else: :error
   end
@@ -39,10 +42,26 @@ defmodule Beamgate.Service.Runtime.Sources do
   @spec unchanged?(t()) :: boolean()
   def unchanged?({path, stamps}) do
     path == code_path() and
-      Enum.all?(stamps, fn {module, {code, path, file}} ->
-        checksum(module) == code and :erlang.crc32(read_again(module, path)) == file
+      Enum.all?(stamps, fn {module, {code, path, file, status}} ->
+        checksum(module) == code and
+          ((status != nil and status(path) == status) or :erlang.crc32(read_again(module, path)) == file)
       end)
   end
+
+  # This takes one system call, and reading the file takes four.
+  @spec status(charlist() | nil) :: tuple() | nil
+  defp status(path) do
+    with {:ok, info} <- path && :file.read_file_info(path, [:raw, time: :posix]) do
+      stat = File.Stat.from_record(info)
+      {stat.ctime, stat.mtime, stat.size, stat.inode}
+    else
+      _ -> nil
+    end
+  end
+
+  # A file's times have whole seconds, so one that has just been written may change again unseen.
+  @spec settled(tuple() | nil, now :: integer()) :: tuple() | nil
+  defp settled(status, now), do: if(status != nil and elem(status, 0) < now - 1, do: status)
 
   # A hot upgrade loads no module of which only the types have changed, but it changes the path.
   @spec code_path() :: non_neg_integer()
