@@ -159,8 +159,12 @@ for (const [what, row] of Object.entries(ROWS))
       await eventually(async () => (await row.admits(gateway, NAMES[0]))[0], "the first name is admitted");
       await assertAdmitsOnly(gateway, row, NAMES[0], 1);
       for (const name of [NAMES[1], NAMES[0]]) {
+        const from = gateway.lines.length;
         gateway.rewrite(row.settings(name));
         await gateway.json("reload");
+        // Another thread reads a file of public keys, and may end after the reload.
+        const readings = () => gateway.lines.slice(from).filter((line) => /JWT keys read again/.test(line)).length;
+        if (/(key|jwks)_file/.test(what)) await eventually(() => readings() >= (workers || 1), "the keys are read");
         await assertAdmitsOnly(gateway, row, name, 1 + workers);
       }
     });
