@@ -14,6 +14,7 @@ const { hello, keyUpdates, openMany, resetAll } = require("../support/costly");
 
 const COSTLY = "127.0.0.2";
 const OFFICE = "127.0.0.3";
+const STOP_MS = 240000;
 let run, ca, pair, svc;
 
 before(async () => {
@@ -35,8 +36,10 @@ async function start(t, { more = "", listen = "", openssl } = {}) {
   const sections = "openssl_conf = init\n[init]\nssl_conf = ssl\n[ssl]\nsystem_default = own\n[own]\n";
   fs.writeFileSync(env.OPENSSL_CONF, openssl ? `${sections}${openssl}\n` : "");
   const listeners = `listeners: [{port: ${port}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  const gateway = await run.gateway(config().replace("listen:\n", `$&${listen}`) + listeners + more, { name, env });
-  t.after(() => gateway.stop());
+  // A stop waits for what a flood has sent, and that gets only its share of the CPU.
+  const text = `${config().replace("listen:\n", `$&${listen}`)}${listeners}drain: {timeout_ms: ${STOP_MS}}\n${more}`;
+  const gateway = await run.gateway(text, { name, env });
+  t.after(() => gateway.stop(STOP_MS));
   return Object.assign(gateway, { secure: { port, ca: ca.pem } });
 }
 

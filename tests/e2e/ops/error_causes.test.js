@@ -202,7 +202,7 @@ it("with frequent pulls, a @spec is read again without a call, so that the first
   const eager = await run.gateway(`${BASE}pull: {interval_ms: 1000}\nservices: [${entry("shop")}]`, { name: "eager" });
   assert.equal((await ctl(eager, "call", "shop", "one", '{"id":"1"}')).code, 0);
   const module = await app.run('hd(for {m, _} <- :code.all_loaded(), "#{m}" =~ "beamgate_docs_code", do: m)');
-  const STAMP = `{${module}, :stamp, 1}`;
+  const STAMP = `{${module}, :read, 1}`;
   assert.equal(await app.run(`:erlang.trace_pattern(${STAMP}, true, [:call_count])`), "1");
   const count = () => app.run(`elem(:erlang.trace_info(${STAMP}, :call_count), 1)`);
   await eventually(async () => (await count()) > 0, "the node is asked");

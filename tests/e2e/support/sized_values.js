@@ -17,7 +17,8 @@ function rowsUnder(heading) {
   const rows = table.split("\n[")[0].match(/^\w.*/gm);
   return rows.map((row) => {
     const [[file, ...names], tests] = row.split(" | ").map((cell) => cell.split(" "));
-    return { file, values: names.map((name) => threshold(file, name)), tests };
+    const values = names.map((name) => threshold(file, name));
+    return { file, values, tests: tests.filter((test) => test !== "none") };
   });
 }
 
