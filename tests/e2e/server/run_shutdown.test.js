@@ -109,6 +109,28 @@ it("a socket that stays holds the drain for its calls, on any worker, and takes 
   await checkEnds(app, [conn, ...others]);
 });
 
+it("the leave function of a socket that stays has ended before the application stops (P-9802)", async (t) => {
+  const text = `${PATIENT}sockets:
+  - {path: /socket, user_id_param: user_id, channels: [{topic: "game:*", event: api, join_module: Game,
+     join_function: join, leave_function: leave, join_nodes: ["\${BEAMGATE_NODE}"], join_timeout_ms: 60000}]}\n`;
+  const app = await rig.underRun(t, "leaves", text);
+  const leaves = `${rig.run.dir}/leaves.txt`;
+  await app.run(`Moves.Job.start(); defmodule Game do
+    def join(_topic, _payload, _client), do: {:ok, %{}}
+    def leave(_topic, reason, _assigns), do: (Process.sleep(300); File.write!("${leaves}", inspect(reason), [:append]))
+  end; :ok`);
+  const conn = await joined(t, app, "room:1");
+  conn.send(["9", "9", "game:1", "phx_join", {}]);
+  assert.equal((await conn.recvJson())[4].status, "ok");
+  app.process.kill("SIGTERM");
+  await waitAt(app, "job");
+  assert.equal(fs.readFileSync(leaves, "utf8"), "{:shutdown, :draining}");
+  await checkServed(conn, "room:1");
+  await checkEnds(app, [conn]);
+  assert.doesNotMatch(app.log(Infinity), /a leave function has failed/);
+  assert.equal(fs.readFileSync(leaves, "utf8"), "{:shutdown, :draining}");
+});
+
 it("after the drain's timeout, the node does not wait again for a call or a page", async (t) => {
   const text = `drain: {timeout_ms: 1000, node_timeout_ms: 600000}\n${FUNCTIONS}`;
   const app = await rig.underRun(t, "overdue", text, { first: HELD_CALL });
