@@ -205,8 +205,63 @@ static void a_reload_that_runs_out_of_room_fails_and_reports_no_change(void **st
     assert_int_equal(reload(&r, (char *)text.data), BG_ELIMIT);
     assert_true(r.report.is_partial && says(&r, "cannot stay connected to so many nodes"));
     assert_int_equal(r.report.changed.len, 0);
+    /* The next ones cannot tell what is missing, but still take what they can. */
+    assert_int_equal(reload(&r, r.file.text), BG_ELIMIT);
+    assert_int_equal(reload(&r, HEAD "log: {level: warning}\n"), BG_ELIMIT);
+    assert_true(says(&r, "an earlier reload"));
+    assert_int_equal(log_level_now(), LOG_WARNING);
     end(&r);
     buf_fini(&text);
+}
+
+/* N-9600 */
+static void a_new_node_may_rely_on_a_new_discovery_port(void **state)
+{
+    (void)state;
+    struct running r;
+    start(&r, HEAD);
+    assert_int_equal(reload(&r, HEAD "discovery: {port: 9}\n"
+                                     "services: [{service: a, nodes: [x@127.0.0.1], module: M, function: f}]"),
+                     BG_OK);
+    assert_true(cluster_knows(r.server->cluster, SLICE_LIT("x@127.0.0.1")));
+    end(&r);
+}
+
+#define APP(node, more) "{nodes: [\"" node "@127.0.0.1:9\"], " more "}"
+#define APPS(first, second) HEAD "applications: [" first ", " second "]"
+#define HOST(name) "endpoint: A, hosts: [" name ".test]"
+#define SHOP "endpoint: A, paths: [/shop]"
+#define ADMIN "endpoint: B, paths: [/admin]"
+
+/* N-9610 */
+static void two_applications_on_one_node_each_get_their_own_nodes(void **state)
+{
+    (void)state;
+    static const char *const with_endpoints = APPS(APP("a", SHOP), APP("a", ADMIN));
+    static const char *const with_hosts = APPS(APP("a", HOST("x")), APP("a", HOST("y")));
+    const struct {
+        const char *start, *file, *nodes;
+        bool needs_restart;
+    } rows[] = {
+        {with_endpoints, APPS(APP("b", SHOP), APP("a", ADMIN)), "ba", false},
+        {with_endpoints, APPS(APP("a", SHOP), APP("b", ADMIN)), "ab", false},
+        {with_endpoints, APPS(APP("a", ADMIN), APP("b", SHOP)), "ba", true},
+        {with_endpoints, APPS(APP("b", "endpoint: B, paths: [/b]"), APP("c", "endpoint: A, paths: [/a]")), "cb", true},
+        {with_endpoints, APPS(APP("b", "endpoint: C, paths: [/shop]"), APP("c", ADMIN)), "ac", true},
+        {with_hosts, APPS(APP("b", HOST("x")), APP("a", HOST("y"))), "ba", false},
+        {with_hosts, APPS(APP("b", HOST("y")), APP("c", HOST("z"))), "cb", true},
+        {with_hosts, APPS(APP("b", HOST("v")), APP("c", HOST("w"))), "aa", true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct running r;
+        start(&r, rows[i].start);
+        assert_int_equal(reload(&r, rows[i].file), BG_OK);
+        const char nodes[] = {r.config->applications[0].nodes[0][0], r.config->applications[1].nodes[0][0], '\0'};
+        assert_string_equal(nodes, rows[i].nodes);
+        assert_int_equal(r.report.changed_count, (nodes[0] != 'a') + (nodes[1] != 'a'));
+        assert_int_equal(r.report.restart_count > 0, rows[i].needs_restart);
+        end(&r);
+    }
 }
 
 /* N-9600 */
@@ -307,6 +362,8 @@ int main(void)
         cmocka_unit_test(services_come_change_and_go),
         cmocka_unit_test(a_service_that_a_start_would_refuse_fails_the_reload),
         cmocka_unit_test(a_reload_that_runs_out_of_room_fails_and_reports_no_change),
+        cmocka_unit_test(a_new_node_may_rely_on_a_new_discovery_port),
+        cmocka_unit_test(two_applications_on_one_node_each_get_their_own_nodes),
         cmocka_unit_test(an_http_api_that_waits_for_its_removal_keeps_its_list),
         cmocka_unit_test(a_stricter_allow_list_removes_functions_at_once),
         cmocka_unit_test(rate_limits_are_replaced),
