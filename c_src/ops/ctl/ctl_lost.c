@@ -67,6 +67,12 @@ static void tell_new_errors(const json_t *before, const json_t *after)
     }
 }
 
+json_int_t ctl_pending_errors(const struct ctl_condition *c)
+{
+    const json_t *own = json_object_get(json_object_get(c->health, "checks"), "beamgate");
+    return json_integer_value(json_object_get(own, "pending_errors"));
+}
+
 void ctl_tell_losses(const struct ctl_condition *before, const struct ctl_condition *after)
 {
     tell_lost_services(before->services, after->services);

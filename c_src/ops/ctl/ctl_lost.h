@@ -11,6 +11,8 @@ struct ctl_condition {
 };
 
 void ctl_condition_fini(struct ctl_condition *c);
+/* Counts the errors that health will show if they last. */
+json_int_t ctl_pending_errors(const struct ctl_condition *c);
 /* Writes a line to standard error for each lost service and each new error. */
 void ctl_tell_losses(const struct ctl_condition *before, const struct ctl_condition *after);
 

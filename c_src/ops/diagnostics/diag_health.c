@@ -99,11 +99,12 @@ static void put_finding(void *out, const struct finding *f)
 /* Findings leave the status as it is, because probes rely on it. */
 static void put_own(const struct facts *f, bool ready, const char *reason, struct buf *out)
 {
-    term_put_map(out, 7);
+    term_put_map(out, 8);
     pair_key(out, "findings");
     const struct term_list_mark findings = term_list_open(out);
     health_each(f->health, put_finding, out);
     term_list_end(out, findings);
+    pair_uint(out, "pending_errors", health_pending_errors(f->health));
     pair_atom(out, "status", ready && !facts_lacks_nodes(f) ? "ok" : "degraded");
     pair_text(out, "version", BEAMGATE_VERSION);
     pair_flag(out, "ready", ready);

@@ -289,6 +289,14 @@ void health_each(struct health *h, finding_fn *fn, void *ctx)
     each_of_severity(h, false, fn, ctx);
 }
 
+uint32_t health_pending_errors(const struct health *h)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; h && i < h->count; i++)
+        count += h->reports[i].finding.is_error && !h->reports[i].shown;
+    return count;
+}
+
 static void count_finding(void *health, const struct finding *f)
 {
     struct finding_count *c = count_of(health, f->check, f->is_error);

@@ -2,10 +2,11 @@
 // The gateway has two workers, and clients come by WebSocket and by long polling.
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { Presence } = require("phoenix");
 const { Conn } = require("../client");
-const { Run, eventually } = require("../harness");
+const { Run, ctl, eventually } = require("../harness");
 const { PollConn } = require("../support/poller");
 const { startWorkers } = require("../support/workers_rig");
 
@@ -86,6 +87,16 @@ it("calls it for the clients of an upgrade", async () => {
   await gateway.json("upgrade");
   await awaitLeaves("game:upgrade", ["ann draining", "bob draining"]);
   assert.equal((await gateway.scrape()).get("beamgate_leave_failures_total"), 0);
+});
+
+it("`ctl upgrade` names a leave function that the new file has wrong (S-208)", async () => {
+  const text = fs.readFileSync(gateway.file, "utf8");
+  fs.writeFileSync(gateway.file, text.replace("leave_function: leave", "leave_function: laeve"));
+  const { code, err } = await ctl(gateway, "upgrade");
+  fs.writeFileSync(gateway.file, text);
+  await gateway.json("upgrade");
+  assert.equal(code, 0);
+  assert.match(err, /health has a new error: The leave function Game.laeve\/3 is missing/);
 });
 
 it("waits for it in a stop", async () => {

@@ -27,7 +27,7 @@ static void health_has_the_keys_of_the_library_and_one_more(void **state)
                 "stream_pool rate_limiter_supervisor rate_limiter_instances supervision_tree");
     expect_keys(h, "checks.phoenix_gen_api.checks.config_db", "status registered_name pid process");
     expect_keys(h, "checks.phoenix_gen_api.checks.config_db.process", PROCESS);
-    expect_keys(h, "checks.beamgate", "status version ready reason draining loop findings");
+    expect_keys(h, "checks.beamgate", "status version ready reason draining loop findings pending_errors");
     expect_keys(h, "checks.beamgate.loop", "last_1s last_10s last_60s busy_us turns longest_turn_us cpu_us");
     expect_keys(h, "checks.beamgate.loop.last_10s", LOAD);
 }
