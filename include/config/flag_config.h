@@ -60,9 +60,9 @@ const char *flags_source(const struct flags *f);
  * any other text as it is. The first call may block. */
 const char *flags_whole_name(const char *text, char *room, size_t size);
 
-/* Checks that the flags go with each other, and with a file if has_file. Returns BG_OK, or BG_EINVAL with a text for
- * the user. */
-int flags_check(const struct flags *f, bool has_file, struct err *e) MUST_CHECK;
+/* Checks that the flags go with each other, and with the file, which may be NULL. Returns BG_OK, or BG_EINVAL with a
+ * text for the user. */
+int flags_check(const struct flags *f, const char *file, struct err *e) MUST_CHECK;
 
 /* The same for the flags beside --import. */
 int flags_check_import(const struct flags *f, struct err *e) MUST_CHECK;

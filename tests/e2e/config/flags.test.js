@@ -90,6 +90,10 @@ describe("flags in place of a file", () => {
     [["--application", "a@b", "--address", ""], 2, /is empty/],
     [["--application", "a@b", "--address", "x', port: '1"], 78, /--application: listen\.address/],
     [["--application", "a@b", "--admin-address", "::1"], 2, /needs --admin-port/],
+    [["--application", "a@b", "--pages", "true"], 2, /needs no file, but got "?true/],
+    [["--application", "a@b", "--drain-delay", "10"], 2, /write --drain-delay-ms/],
+    [["--application", "a@b", "--drain-t=120"], 2, /write --drain-timeout-ms/],
+    [["--drain-timeout", "30000", "--drain-delay-ms=10", "--drain-delay", "0"], 2, /goes with --application/],
     [["--admin-port", "1"], 2, /in a file it is admin\.port/],
     [Array(300).fill("--application=a@b"), 2, /too many flags/],
   ];

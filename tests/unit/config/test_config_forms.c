@@ -97,6 +97,9 @@ static void a_variable_that_cannot_be_replaced_is_an_error(void **state)
         {BASE "node:\n  cookie: ${}\n", "${ must begin"},
         {BASE "${T_ONE}: 1\n", "unknown key \"${T_ONE}\""},
         {APP "listen: {port: ${T_ONE}}\n", "${NAME} needs quotes"},
+        {APP "listen: {port: \"${T_CR}\"}\n",
+         "\"4000\\r\" is not a whole number; allowed are 0 to 65535 (from the variable T_CR)"},
+        {APP "push: {token: \"${T_EMPTY}\"}\n", "(from the variable T_EMPTY)"},
         {APP "listen: {port: \"${T_NULL}\"}\n", "F:2: listen.port: \"null\" is not a whole number"},
     };
     (void)state;
@@ -332,7 +335,7 @@ static int set_variables(void **state)
     config_report_init(&report);
     return setenv("T_ONE", "1", 1) || setenv("T_EMPTY", "", 1) || setenv("T_SECRET", SECRET, 1) ||
            setenv("T_YAML", "[a: ${T_ONE}] # x", 1) || setenv("T_NULL", "null", 1) || setenv("T_LATIN", "\xfc", 1) ||
-           unsetenv("T_UNSET");
+           setenv("T_CR", "4000\r", 1) || unsetenv("T_UNSET");
 }
 
 static int free_report(void **state)
