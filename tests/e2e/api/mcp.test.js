@@ -141,8 +141,8 @@ describe("requests by hand", () => {
     ["another tool in the header", table, headers("tools/call", { "mcp-name": "web_info" }), 400, -32020],
     ["no tool in the header", table, headers("tools/call"), 400, -32020],
     ["an unknown version", request("ping", { _meta: meta("2099-01-01") }), headers("ping", future), 400, -32022],
-    ["an unknown method", request("prompts/list"), headers("prompts/list"), 404, -32601],
-    ["an unknown method of an older client", request("prompts/list", { _meta: {} }), {}, 200, -32601],
+    ["an unknown method", request("prompts/get"), headers("prompts/get"), 404, -32601],
+    ["an unknown method of an older client", request("prompts/get", { _meta: {} }), {}, 200, -32601],
     ["arguments that are no object", request("tools/call", { name: "a", arguments: [], _meta: {} }), {}, 200, -32602],
   ])
     it(`refuses ${what}`, async () => {
@@ -150,6 +150,16 @@ describe("requests by hand", () => {
       assert.deepEqual([answer.status, answer.json.error.code], [status, code]);
       if (code === -32022) assert.ok(answer.json.error.data.supported.includes(MODERN));
     });
+
+  it("has empty lists of resources and prompts", async () => {
+    const lists = { resources: "resources", resourceTemplates: "resources/templates", prompts: "prompts" };
+    for (const [key, kind] of Object.entries(lists)) {
+      const method = `${kind}/list`;
+      assert.deepEqual((await post(gateway, "/mcp", request(method, { _meta: {} }), {})).json.result, { [key]: [] });
+      const { result } = (await post(gateway, "/mcp", request(method), headers(method))).json;
+      assert.deepEqual([result[key], result.resultType, result.cacheScope], [[], "complete", "private"]);
+    }
+  });
 
   it("refuses other methods, Origins and strangers", async () => {
     const list = (more, options) => post(gateway, "/mcp", request("tools/list"), headers("tools/list", more), options);
