@@ -73,7 +73,7 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 
 # These tests count calls, change their results, or lead the clock.
 $(BUILD)/unit/acme/test_acme: LDFLAGS_ALL += -Wl,--wrap=acme_sign
-$(BUILD)/unit/codec/tls/test_tls: LDFLAGS_ALL += -Wl,--wrap=send
+$(BUILD)/unit/codec/tls/test_tls: LDFLAGS_ALL += -Wl,--wrap=send,--wrap=time
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/hosted/test_hosted: LDFLAGS_ALL += -Wl,--wrap=app_has_successor
 $(BUILD)/unit/ops/rpc/test_rpc_api: LDFLAGS_ALL += -Wl,--wrap=rpc_later_answer

@@ -120,6 +120,13 @@ static void only_public_and_lasting_answers_are_kept(void **state)
         {"", YEAR "vary: a, *\r\n", false},
         {"", YEAR "age: 99999999999999999999999\r\n", false},
         {"Authorization: x\r\n", YEAR, false},
+        {"Range: bytes=0-\r\n", YEAR, false},
+        {"If-None-Match: \"a\"\r\n", YEAR, false},
+        {"Transfer-Encoding: chunked\r\n", YEAR, false},
+        {"", YEAR "cdn-cache-control: private\r\n", false},
+        {"", "cache-control: s-maxage=5\r\n" YEAR, false},
+        {"", "cache-control: publicly, max-age=31536000\r\n", false},
+        {"Cookie: user=ann\r\n", YEAR "etag: \"user=ann\"\r\n", false},
         {"Content-Length: 1\r\n", YEAR, false},
         {"X-Name: evil.exe\r\n", YEAR "content-disposition: attachment; filename=evil.exe\r\n", false},
         {"Accept-Language: de\r\n", YEAR "content-language: de\r\n", false},
@@ -141,6 +148,8 @@ static void the_key_holds_all_that_an_answer_depends_on(void **state)
                                          "A: 1\r\nA: 1\r\n",
                                          "B: 1\r\n",
                                          "A: 1\r\nB:\r\n",
+                                         "A: 11\r\n",
+                                         "A: 1\r\nA:\r\n",
                                          "A: 1\r\nOrigin: o\r\n",
                                          "A: 1\r\nAccept-Encoding: br\r\n",
                                          "A: 1\r\nConnection: a\r\n"};
@@ -158,6 +167,24 @@ static void the_key_holds_all_that_an_answer_depends_on(void **state)
     buf_fini(&head.text);
     from.tls = true;
     assert_null(find("/a?q", "A: 1\r\n"));
+}
+
+static void the_host_that_a_proxy_names_is_part_of_the_key(void **state)
+{
+    (void)state;
+    from.forwarded = true;
+    answer("/a", "X-Forwarded-Host: shop\r\n", YEAR, SLICE_LIT("x"));
+    assert_true(kept("/a", "X-Forwarded-Host: shop\r\n") && !kept("/a", "X-Forwarded-Host: blog\r\n"));
+}
+
+static void each_header_of_vary_keeps_visitors_apart(void **state)
+{
+    (void)state;
+    answer("/a", "Cookie: ann\r\nAccept: a\r\nOrig: a\r\n", YEAR "vary: Cookie , accept,orig\r\n", SLICE_LIT("x"));
+    assert_non_null(kept("/a", "Cookie: ann\r\nAccept: a\r\nOrig: a\r\n"));
+    assert_null(kept("/a", "Cookie: Ann\r\nAccept: a\r\nOrig: a\r\n"));
+    assert_null(kept("/a", "Cookie: ann\r\nAccept: b\r\nOrig: a\r\n"));
+    assert_null(kept("/a", "Cookie: ann\r\nAccept: a\r\nOrig: b\r\n"));
 }
 
 static void an_answer_is_kept_no_longer_than_it_says(void **state)
@@ -522,6 +549,8 @@ int main(void)
         CASE(digests_and_hashes_are_told_from_words),
         CASE(only_public_and_lasting_answers_are_kept),
         CASE(the_key_holds_all_that_an_answer_depends_on),
+        CASE(the_host_that_a_proxy_names_is_part_of_the_key),
+        CASE(each_header_of_vary_keeps_visitors_apart),
         CASE(an_answer_is_kept_no_longer_than_it_says),
         CASE(invented_queries_share_a_body_and_push_out_nothing_in_use),
         CASE(answers_without_a_hit_make_room_first),

@@ -279,15 +279,12 @@ static void a_changed_record_breaks_the_session(void **state)
     tls_context_free(client);
 }
 
-/* A client with its own ALPN, as browsers have: an OpenSSL of its own. */
-static int alpn(struct tls_context *server, const char *protocols, char *chosen, size_t size)
+/* Connects a client as browsers have one: an OpenSSL of its own. Returns the server's result. */
+static int meet(struct tls_context *server, SSL *ssl)
 {
-    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
-    SSL *ssl = SSL_new(ctx);
     BIO *in = BIO_new(BIO_s_mem()), *out = BIO_new(BIO_s_mem());
     SSL_set_bio(ssl, in, out);
     SSL_set_connect_state(ssl);
-    assert_int_equal(SSL_set_alpn_protos(ssl, (const unsigned char *)protocols, (unsigned)strlen(protocols)), 0);
     struct tls_session *s = tls_session_new(server, TLS_ACCEPTING, NULL);
     struct err e;
     int rc = BG_EMORE;
@@ -305,13 +302,22 @@ static int alpn(struct tls_context *server, const char *protocols, char *chosen,
             BIO_write(in, answer.data, (int)answer.len);
         buf_fini(&answer);
     }
+    tls_session_free(s);
+    return rc;
+}
+
+static int alpn(struct tls_context *server, const char *protocols, char *chosen, size_t size)
+{
+    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+    SSL *ssl = SSL_new(ctx);
+    assert_int_equal(SSL_set_alpn_protos(ssl, (const unsigned char *)protocols, (unsigned)strlen(protocols)), 0);
+    int rc = meet(server, ssl);
     const unsigned char *name;
     unsigned len;
     SSL_get0_alpn_selected(ssl, &name, &len);
     slice_cstr(slice_make(name, len), chosen, size);
     SSL_free(ssl);
     SSL_CTX_free(ctx);
-    tls_session_free(s);
     return rc;
 }
 
@@ -395,6 +401,81 @@ static void new_sessions_get_the_new_certificate_and_old_ones_go_on(void **state
     tls_context_free(client);
     assert_int_equal(unlink(crt), 0);
     assert_int_equal(unlink(key), 0);
+}
+
+/* ---- session tickets ---- */
+
+/* The clock of tls.c, or 0 for the true time. OpenSSL keeps its own. */
+static time_t fixed_time;
+
+time_t true_time(time_t *to) __asm__("__real_time");
+time_t told_time(time_t *to) __asm__("__wrap_time");
+time_t told_time(time_t *to)
+{
+    return fixed_time && !to ? fixed_time : true_time(to);
+}
+
+/* Shows the ticket, if there is one, and replaces it with the server's next. Returns whether the session has resumed. */
+static bool resumes(struct tls_context *server, SSL_SESSION **ticket)
+{
+    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
+    SSL *ssl = SSL_new(ctx);
+    char byte;
+    assert_true(!*ticket || SSL_set_session(ssl, *ticket));
+    assert_int_equal(meet(server, ssl), BG_OK);
+    assert_true(SSL_read(ssl, &byte, 1) <= 0); /* The ticket follows the handshake. */
+    const bool has_resumed = SSL_session_reused(ssl);
+    SSL_SESSION_free(*ticket);
+    *ticket = SSL_get1_session(ssl);
+    SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN); /* OpenSSL would else spoil the ticket. */
+    SSL_free(ssl);
+    SSL_CTX_free(ctx);
+    return has_resumed;
+}
+
+static void a_ticket_lasts_for_two_hours_and_its_key_for_six(void **state)
+{
+    const struct tls_options so = files("gw", NULL);
+    SSL_SESSION *ticket = NULL;
+    (void)state;
+    fixed_time = time(NULL);
+    struct tls_context *server = context(&so);
+    assert_false(resumes(server, &ticket));
+    assert_int_equal(SSL_SESSION_get_ticket_lifetime_hint(ticket), 2 * 3600);
+    for (int key = 0; key < 2; key++) {
+        fixed_time += 6 * 3600 - 1;
+        tls_context_replace(server, context(&so));
+        assert_true(resumes(server, &ticket));
+        fixed_time++;
+        assert_false(resumes(server, &ticket));
+    }
+    fixed_time--; /* A clock that is set back must not prolong a key. */
+    assert_false(resumes(server, &ticket));
+    fixed_time = 0;
+    SSL_SESSION_free(ticket);
+    tls_context_free(server);
+}
+
+static void a_ticket_resumes_only_under_its_own_keys(void **state)
+{
+    static const uint8_t keys[TLS_TICKET_KEYS_BYTES] = {1};
+    const struct tls_options so = files("gw", NULL);
+    struct tls_context *one = context(&so), *other = context(&so);
+    SSL_SESSION *ticket = NULL;
+    (void)state;
+    assert_false(resumes(one, &ticket));
+    assert_false(resumes(other, &ticket));
+    tls_context_set_ticket_keys(one, keys);
+    tls_context_set_ticket_keys(other, keys);
+    assert_false(resumes(other, &ticket));
+    assert_true(resumes(one, &ticket));
+    for (int i = 0; i < 2; i++) {
+        tls_context_renew_ticket_keys(one);
+        assert_false(resumes(one, &ticket));
+    }
+    SSL_SESSION_free(ticket);
+    tls_context_free(one);
+    tls_context_free(other);
 }
 
 /* ---- a connection's output ---- */
@@ -530,6 +611,8 @@ int main(void)
         cmocka_unit_test(http_2_is_never_chosen),
         cmocka_unit_test(files_that_are_no_good_are_told_by_name),
         cmocka_unit_test(new_sessions_get_the_new_certificate_and_old_ones_go_on),
+        cmocka_unit_test(a_ticket_lasts_for_two_hours_and_its_key_for_six),
+        cmocka_unit_test(a_ticket_resumes_only_under_its_own_keys),
     };
     return cmocka_run_group_tests(tests, make_certs, remove_certs);
 }
