@@ -236,6 +236,24 @@ static void a_request_goes_as_it_came_with_names_in_lower_case(void **state)
     free(packet);
 }
 
+/* U-008 */
+static void a_client_names_no_address_of_its_own_if_the_application_relies_on_the_filter(void **state)
+{
+    static const char head[] = "GET /socket/websocket HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: forged\r\n"
+                               "X-Real-IP: forged\r\nX-Own: kept\r\n\r\n";
+    (void)state;
+    for (unsigned i = 0; i < 3; i++) {
+        rig.settings.pages = i == 1 ? TOGGLE_ON : TOGGLE_OFF;
+        rig.settings.forwarded_headers = i == 2 ? TOGGLE_ON : TOGGLE_OFF;
+        rig_request(i, APP_WEBSOCKET, head, SLICE_NONE);
+        char *packet = fake_sent(wire);
+        assert_non_null(strstr(packet, "kept"));
+        assert_int_equal(strstr(packet, "forged") != NULL, i == 0);
+        assert_int_equal(strstr(packet, "{<<\"x-forwarded-for\">>,<<\"127.0.0.1\">>}") != NULL, i == 2);
+        free(packet);
+    }
+}
+
 /* */
 static void a_late_upgrade_is_ended_and_its_frames_are_numbered(void **state)
 {
@@ -1245,6 +1263,7 @@ int main(void)
         TEST(nobody_waits_for_a_node_without_phoenix),
         TEST(a_collector_is_replaced_while_a_description_is_due),
         TEST(a_request_goes_as_it_came_with_names_in_lower_case),
+        TEST(a_client_names_no_address_of_its_own_if_the_application_relies_on_the_filter),
         TEST(a_late_upgrade_is_ended_and_its_frames_are_numbered),
         TEST(frames_of_the_node_that_a_client_has_left_are_dropped),
         TEST(an_unknown_number_takes_the_node_from_its_clients),
