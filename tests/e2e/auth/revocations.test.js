@@ -14,6 +14,7 @@ const NAMES = ["first", "first_2"];
 const newPair = () => crypto.generateKeyPairSync("ec", { namedCurve: "P-256" });
 const PAIRS = Object.fromEntries(NAMES.map((name) => [name, newPair()]));
 const FIXED = "fixed";
+const nodes = {};
 let run, node;
 let pushes = 0;
 
@@ -32,6 +33,7 @@ function jwt(alg, claims, sign) {
 
 const hs256 = (name, claims) =>
   jwt("HS256", claims, (text) => crypto.createHmac("sha256", secretOf(name)).update(text).digest());
+const USER_TOKEN = hs256(FIXED, { aud: undefined });
 const es256 = (name) =>
   jwt("ES256", {}, (text) => crypto.sign("sha256", text, { key: PAIRS[name].privateKey, dsaEncoding: "ieee-p1363" }));
 
@@ -51,9 +53,9 @@ const login = (auth, token) => ({
   ],
 });
 
-async function push(gateway, { token = "nil", service = "shop", module = "TestService", types = ["f"] }) {
+async function push(gateway, { token = "nil", service = "shop", module = "TestService", types = ["f"], from = node }) {
   const functions = types.map((type) => `TestPusher.fun("${service}", "${type}", :f, [], mfa: {${module}, :f, []})`);
-  return node.run(`Application.put_env(:phoenix_gen_api, :push_token, ${token})
+  return from.run(`Application.put_env(:phoenix_gen_api, :push_token, ${token})
     config = TestPusher.config("${service}", "1.0.${++pushes}", [${functions}])
     TestPusher.push(:"${gateway.node}", config, timeout: 60_000)`);
 }
@@ -66,13 +68,40 @@ const pushing = (settings, options) => ({
 const listing = (settings, isListed) => ({
   settings: (name) => settings(`functions: [shop/${name}]`),
   prepare: (gateway) => push(gateway, { module: "Shop", types: NAMES }),
-  admits: async (gateway, name) => [await isListed(gateway, name, bearer(hs256(FIXED, { aud: undefined })))],
+  admits: async (gateway, name) => [await isListed(gateway, name, bearer(USER_TOKEN))],
 });
 const byHttp = async (gateway, name, headers) =>
   /has run/.test((await post(gateway, `/api/shop/${name}`, {}, headers)).text);
 async function byMcp(gateway, name, headers) {
   const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `shop_${name}` } };
   return /has run/.test((await post(gateway, "/mcp", call, headers)).text);
+}
+
+// Each node admits only its own name, so the answer shows which one was asked.
+const judge = (name) => `defmodule Shop do
+  def f, do: {:ok, "has run"}
+  def connect(params, _), do: if(params["token"] == "${name}", do: {:ok, %{user_id: "u"}}, else: :error)
+  def origin?(uri), do: uri.host == "${name.replace("_", "-")}.test"
+  def join(_, payload, _), do: if(payload["name"] == "${name}", do: {:ok, %{}}, else: {:error, %{reason: "refused"}})
+end
+:ok`;
+const nodeOf = (name) => `["${nodes[name].node}"]`;
+
+// A gateway may still be connecting to the new node.
+async function judgedByHttp(gateway, query, headers) {
+  const ask = async () => (await post(gateway, `/api/no/function?${query}`, {}, headers)).status;
+  const status = await eventually(async () => [await ask()].find((each) => each !== 503), "a verdict");
+  return [status !== 401 && status !== 403];
+}
+
+async function judgedAtJoin(gateway, name) {
+  const conn = await Conn.open(gateway, `vsn=2.0.0&token=${USER_TOKEN}`, { path: "/s/websocket" });
+  const verdict = await eventually(async () => {
+    conn.send(["1", "1", "api", "phx_join", { name }]);
+    return /"ok"|"refused"/.exec(await conn.recv())?.[0];
+  }, "a verdict");
+  await conn.close();
+  return [verdict === '"ok"'];
 }
 
 const ROWS = {
@@ -116,6 +145,25 @@ const ROWS = {
     (name) => ({ token: `"${secretOf(name)}"` }),
   ),
   "push.allow": pushing((name) => `push: {allow: [{service: ${name}, nodes: "svc@*"}]}`, (service) => ({ service })),
+  "push.allow[].nodes": pushing(
+    (name) => `push: {allow: [{service: "*", nodes: ${nodeOf(name)}}]}`,
+    (name) => ({ service: name, from: nodes[name] }),
+  ),
+  "the nodes of a connect function": {
+    settings: (name) =>
+      `${sockets(`type: remote, module: Shop, function: connect, nodes: ${nodeOf(name)}`)}\nhttp_api: {path: /api}`,
+    admits: (gateway, name) => judgedByHttp(gateway, `token=${name}`, { authorization: null }),
+  },
+  origin_nodes: {
+    settings: (name) => `sockets: [{path: /s, auth: [{${HS256}}], channels: [{topic: api}], check_origin: remote,
+      origin_module: Shop, origin_function: "origin?", origin_nodes: ${nodeOf(name)}}]\nhttp_api: {path: /api}`,
+    admits: (gateway, name) =>
+      judgedByHttp(gateway, "", { ...bearer(USER_TOKEN), origin: `https://${name.replace("_", "-")}.test` }),
+  },
+  join_nodes: {
+    settings: (name) => sockets(HS256, `join_module: Shop, join_function: join, join_nodes: ${nodeOf(name)}`),
+    admits: judgedAtJoin,
+  },
   "security.mfa_allowlist": pushing(
     (name) => `security: {mfa_allowlist: [Shop.M${name}]}`,
     (name) => ({ module: `Shop.M${name}` }),
@@ -129,6 +177,15 @@ const ROWS = {
       return [answer === ":ok"];
     },
   },
+  "the marks that let GET call a function": {
+    settings: (name) =>
+      `${sockets(HS256)}\nhttp_api: {path: /api}\nfunctions: [{match: shop/${name}, read_only: true}]`,
+    prepare: (gateway) => push(gateway, { module: "Shop", types: NAMES }),
+    async admits({ port }, name) {
+      const headers = bearer(USER_TOKEN);
+      return [/has run/.test((await httpGet(port, `/api/shop/${name}`, { headers })).body)];
+    },
+  },
   "a channel's functions": listing((list) => `${sockets(HS256, list)}\nhttp_api: {path: /api}`, byHttp),
   "http_api.functions": listing((list) => `${sockets(HS256)}\nhttp_api: {path: /api, ${list}}`, byHttp),
   "mcp.functions": listing((list) => `${sockets(HS256)}\nmcp: {path: /mcp, ${list}}`, byMcp),
@@ -136,8 +193,9 @@ const ROWS = {
 
 before(async () => {
   run = await Run.start();
-  node = await run.beam("svc");
-  await node.run('defmodule Shop, do: def(f, do: {:ok, "has run"}); :ok');
+  [node, nodes.first_2] = await Promise.all(["svc", "svc_2"].map((name) => run.beam(name)));
+  nodes.first = node;
+  await Promise.all(NAMES.map((name) => nodes[name].run(judge(name))));
 });
 after(() => run?.stop());
 
