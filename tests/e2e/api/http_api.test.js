@@ -11,7 +11,7 @@ const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { Run, eventually, freePort } = require("../harness");
+const { LINUX_ONLY, Run, ctl, eventually, freePort } = require("../harness");
 const { bearer, jwt, open, post, read, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
@@ -270,14 +270,17 @@ describe("streams", () => {
     assert.match((await read(response)).text, /deadline_exceeded/);
   });
 
-  it("stop when their user is disconnected", async () => {
-    const response = await open(gateway, "/api/web/flood", quiet("thrown"), as("u7"));
-    const disconnect = (id) => svc.run(`:rpc.call(:"${gateway.node}", Beamgate, :disconnect, ["${id}"])`);
-    await disconnect("users:u77");
-    assert.equal(await gateway.metric("api_streams"), 1);
-    await disconnect("users:u7");
-    assert.equal(lines((await read(response)).text).at(-1).error.code, "unauthenticated");
-  });
+  for (const [way, disconnect] of Object.entries({
+    rpc: (user) => svc.run(`:rpc.call(:"${gateway.node}", Beamgate, :disconnect, ["users:${user}"])`),
+    "ctl --user": (user) => ctl(gateway, "disconnect", `--user=${user}`),
+  }))
+    it(`stop when their user is disconnected by ${way}`, async () => {
+      const response = await open(gateway, "/api/web/flood", quiet("thrown"), as("u7"));
+      for (const other of ["u77", "u"]) await disconnect(other);
+      assert.equal(await gateway.metric("api_streams"), 1);
+      await disconnect("u7");
+      assert.equal(lines((await read(response)).text).at(-1).error.code, "unauthenticated");
+    });
 
   it("wait for a reader that is 20 MB behind, and lose nothing", async () => {
     const response = await open(gateway, "/api/web/flood", { id: "flood", n: 2000, bytes: 10000 });
@@ -299,6 +302,20 @@ describe("Idempotency-Key", () => {
     assertError(await keyed("one", { id: "k1", ms: 1 }), 422, /another body/);
     assert.equal((await keyed("one", args, as("u2"))).json, 2);
     assert.equal((await call("web/count_async", args, { "idempotency-key": "one" })).json, 3);
+  });
+
+  it("refuses another version", async () => {
+    const versioned = (version) => call("kinds/v_many", {}, { "idempotency-key": "version", "api-version": version });
+    assert.equal((await versioned("1.0.0")).json, "1.0.0");
+    assertError(await versioned("2.0.0"), 422, /or version/);
+  });
+
+  it("runs once for each address of a guest", { skip: LINUX_ONLY }, async (t) => {
+    const free = await another("http_api: {path: /api, socket: /open}");
+    t.after(() => free.stop());
+    const headers = { authorization: null, "idempotency-key": "guest" };
+    const from = (localAddress) => post(free, "/api/web/count", { id: "guests", ms: 0 }, headers, { localAddress });
+    for (const last of [1, 2, 1, 2]) assert.equal((await from(`127.0.0.${last}`)).json, last);
   });
 
   it("goes on after its client has given up, and keeps the answer", async (t) => {

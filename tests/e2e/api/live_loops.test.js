@@ -57,6 +57,14 @@ it("gives equal loops one twin, one call and a copy each, until the last has lef
   assert.equal(world.twins.size, 0);
 });
 
+it("shares nothing between loops that differ in their service, function, version or arguments (F-7421)", async () => {
+  const world = new LiveWorld();
+  for (const name of ["rows/get", "rows2/get", "rows/get2", "rows/get@2.0.0"]) new Tab(world.api, name, { row: 0 });
+  open(world, "0");
+  await world.pass(2 * world.lineMs - 1);
+  assert.equal(world.requests.filter(({ request_type }) => request_type.endsWith(":changes")).length, 5);
+});
+
 it("calls anew for a late loop, without a mark or a pause, and only for that loop (F-7421)", async () => {
   const { world, tab } = await worldWithTab({ noticeMs: () => 5000 });
   for (let version = 1; version <= 30; version++) {
