@@ -73,7 +73,9 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 
 # These tests count calls, change their results, or lead the clock.
 $(BUILD)/unit/acme/test_acme: LDFLAGS_ALL += -Wl,--wrap=acme_sign
+$(BUILD)/unit/acme/test_acme_client: LDFLAGS_ALL += -Wl,--wrap=http_client_send,--wrap=certificates_serve_acme
 $(BUILD)/unit/codec/tls/test_tls: LDFLAGS_ALL += -Wl,--wrap=send,--wrap=time
+$(BUILD)/unit/config/test_key_fetch: LDFLAGS_ALL += -Wl,--wrap=http_client_new,--wrap=http_client_set_url,--wrap=http_client_send,--wrap=http_client_free
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/hosted/test_hosted: LDFLAGS_ALL += -Wl,--wrap=app_has_successor
 $(BUILD)/unit/ops/rpc/test_rpc_api: LDFLAGS_ALL += -Wl,--wrap=rpc_later_answer
@@ -84,7 +86,7 @@ $(BUILD)/unit/edge/test_edge_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us,-
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
 $(BUILD)/unit/server/test_drain: LDFLAGS_ALL += -Wl,--wrap=gateway_calls_to_stay_for
 FAULTY_DISK := -Wl,--wrap=open,--wrap=write,--wrap=fsync,--wrap=close,--wrap=rename
-$(addprefix $(BUILD)/unit/,acme/test_acme_store functions/services/test_snapshot_file): LDFLAGS_ALL += $(FAULTY_DISK)
+$(addprefix $(BUILD)/unit/,acme/test_acme_client acme/test_acme_store functions/services/test_snapshot_file): LDFLAGS_ALL += $(FAULTY_DISK)
 # These have their random numbers from SEED.
 $(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds admission): LDFLAGS_ALL += -Wl,--wrap=random_u64
 

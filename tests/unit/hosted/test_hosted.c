@@ -1103,6 +1103,31 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     assert_int_equal(ann->status, 503);
 }
 
+static unsigned status_of_poll(const char *token)
+{
+    char head[100];
+    snprintf(head, sizeof(head), "GET /socket/longpoll?token=%s HTTP/1.1\r\nHost: h\r\n\r\n", token);
+    rig_request(1, APP_FORWARD, head, SLICE_NONE);
+    const unsigned status = bob->status;
+    rig_leave(bob);
+    return status;
+}
+
+/* The status 0 means that the node is asked. */
+static void only_the_token_of_a_disconnected_session_is_refused_and_for_15_seconds(void **state)
+{
+    (void)state;
+    rig_request(0, APP_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
+    open_polling_session();
+    transport_close(rig.session.transport, CLOSE_GOING_AWAY);
+    pass_seconds(14, 0);
+    assert_int_equal(sent("disconnect"), 1);
+    assert_int_equal(status_of_poll("t"), 503);
+    assert_int_equal(status_of_poll("t2"), 0);
+    pass_seconds(2, 0);
+    assert_int_equal(status_of_poll("t"), 0);
+}
+
 /* H-014 */
 static void a_node_keeps_its_clients_while_rex_is_held_up(void **state)
 {
@@ -1310,6 +1335,7 @@ int main(void)
         TEST(an_admission_without_an_answer_gets_503),
         TEST(a_drain_does_not_wait_long_for_an_admission),
         TEST(a_session_that_polls_elsewhere_is_kept_until_its_node_goes),
+        TEST(only_the_token_of_a_disconnected_session_is_refused_and_for_15_seconds),
         TEST(a_node_keeps_its_clients_while_rex_is_held_up),
         TEST(a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one),
         TEST(a_node_is_silent_only_when_no_batch_comes_either),
