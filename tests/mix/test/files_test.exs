@@ -40,19 +40,41 @@ defmodule FilesTest do
   File.write!("answers", :erlang.term_to_binary(answers ++ [attach.("1", []), Process.info(self(), :messages)]))
   """
 
-  test "F-1631: call/4 sends a Plug.Upload through the endpoint", %{tmp_dir: folder} do
-    File.write!("#{folder}/script.exs", @script)
+  # This Plug keeps no secret, and has a folder in place of each file.
+  @broken_plug ~S"""
+  defmodule Plug.Crypto, do: def(encrypt(secret, _salt, _content, options), do: {secret, options})
+
+  defmodule Plug.Upload do
+    defstruct [:path, :content_type, :filename]
+    def random_file!(_), do: "."
+  end
+
+  :persistent_term.put(Beamgate.Files.Token, Desk.Endpoint)
+  sent = %{name: "a.txt", type: "", size: 1, data: "MQ=="}
+  taken = try do: Beamgate.Files.Upload.take(sent, {"file", 4, :required}, nil, %{}), rescue: (error -> error)
+  File.write!("answers", :erlang.term_to_binary([Beamgate.Files.Token.seal("secret", {:download, self()}), taken]))
+  """
+
+  defp answers(script, folder) do
+    File.write!("#{folder}/script.exs", script)
     paths = Enum.flat_map([:beamgate, :shop], &["-pa", "#{Mix.Project.build_path()}/lib/#{&1}/ebin"])
     env = [{"PROGRAM", Mix.Tasks.Compile.Beamgate.program()}, {"PLUG_TMPDIR", folder}]
     {output, status} = System.cmd("elixir", paths ++ ["script.exs"], cd: folder, env: env, stderr_to_stdout: true)
     assert status == 0, output
+    :erlang.binary_to_term(File.read!("#{folder}/answers"))
+  end
 
+  test "a URL ends after five minutes, and no function gets a file that was not written", %{tmp_dir: folder} do
+    assert [{"secret", [max_age: 300]}, %File.Error{}] = answers(@broken_plug, folder)
+  end
+
+  test "F-1631: call/4 sends a Plug.Upload through the endpoint", %{tmp_dir: folder} do
     assert [
              {:ok, ["a.txt", "text/plain", "1234"]},
              {:ok, ["a.txt", "text/plain", "12"]},
              {"invalid_argument", [%{"path" => "file", "code" => "length"}]},
              {"unauthenticated", []},
              {:messages, []}
-           ] = :erlang.binary_to_term(File.read!("#{folder}/answers"))
+           ] = answers(@script, folder)
   end
 end

@@ -45,6 +45,47 @@ defmodule ScopeCheckTest do
     assert_receive {:error, {:exit, {:shutdown, :scope_changed}}}, 20_000
   end
 
+  defmodule Failure do
+    defexception [:plug_status, message: "the session's token"]
+  end
+
+  test "F-5411: only an error or a status of 4xx refuses, and no verdict quotes a failure" do
+    raising = &fn -> raise Failure, plug_status: &1 end
+
+    for {check, expected} <- [
+          {fn -> {:error, :banned} end, :refused},
+          {raising.(400), :refused},
+          {raising.(499), :refused},
+          {raising.(399), :undecided},
+          {raising.(500), :undecided},
+          {fn -> exit("the session's token") end, :undecided},
+          {fn -> throw({:ok, "the session's token"}) end, :undecided}
+        ] do
+      state = %{check: check, permission: nil, callers: []}
+      assert {:shutdown, {ScopeCheck, {^expected, _} = verdict}} = catch_exit(ScopeCheck.check_and_exit(state))
+      refute inspect(verdict) =~ "token"
+    end
+  end
+
+  test "F-5410: a refusal does not say that the running function has not run" do
+    state = %{check: fn -> {:error, %{beamgate_not_run: true}} end, permission: nil, callers: []}
+    assert {_, {_, {:refused, {:error, %{beamgate_not_run: false}}}}} = catch_exit(ScopeCheck.check_and_exit(state))
+  end
+
+  test "F-5410: the next check is due after one period, also if this one is skipped" do
+    day = 86_400_000
+    busy = %{last: self(), interval_ms: day}
+    assert Process.cancel_timer(ScopeCheck.run(busy)) in (day - 600_000)..day
+  end
+
+  test "F-7402: a refusal of either build of a scope ends its stream" do
+    for builds <- [[error: :banned], [ok: 2, error: :banned]] do
+      Process.put(:builds, builds)
+      build = fn -> hd(Process.put(:builds, tl(Process.get(:builds)))) end
+      assert ScopeCheck.compare(1, build) == {:error, :banned}
+    end
+  end
+
   defp report_kill(test), do: receive(do: ({:trace, _, :exit, :killed} -> send(test, :killed)))
 
   test "F-5410: a stream whose check has been purged is interrupted, and not left unchecked" do

@@ -112,7 +112,8 @@ end
 # Only their names tell the secrets from the first four fields.
 defmodule Shop.Notes.Vault do
   @names ~w(keywords monkey basalt hashtag signing_key access_key apikey otp_seed salt pin_salt passphrase passcode
-            credentials recovery_codes backup_codes encrypted_ssn hash)a
+            credentials recovery_codes backup_codes encrypted_ssn hash
+            password privatekey signing_keys totp pin_digest crypted_password token_attempt)a
   use Shop.Schema, source: "vaults", fields: Enum.map(@names, &{&1, :string})
 end
 
