@@ -13,8 +13,9 @@
 
 -define(TABLE, ?MODULE).
 -define(TABLE_MS, 10000).
-%% A question waits so long for another module's, whose encoder may hang.
+%% An encoder may hang, so a question holds up those about other modules, and those about its own, only for so long.
 -define(TURN_MS, 1000).
+-define(MODULE_MS, 60000).
 -define(RENEWAL_S, 60).
 
 -type fact() :: {stamp, module()} | {written, term()}.
@@ -29,7 +30,7 @@ answer(Question, Round, Describe) ->
     Answer = fun() -> kept_or_new({beamgate_answer, ?MODULE, Question}, Describe) end,
     %% The workers of all gateways ask the same at the same time, and only the first one does the work.
     Name = list_to_atom("beamgate_describes_" ++ integer_to_list(erlang:phash2(Question))),
-    with_lock(Name, infinity, fun() ->
+    with_lock(Name, ?MODULE_MS, fun() ->
         case Round of
             none -> Answer();
             _ -> with_lock(beamgate_describes_any, ?TURN_MS, Answer)
@@ -126,22 +127,27 @@ open_table() ->
     catch error:badarg -> false % Another question has just opened it.
     end.
 
-%%% Locks. A lock is the name of a process, which ends with the work or with its caller.
+%%% Locks. A lock is the name of a process, which ends with the work, with its caller, or after MaxMs.
 
-%% Does the work without the lock if one holder keeps that for longer than Patience.
--spec with_lock(atom(), Patience :: timeout(), fun(() -> Value)) -> Value.
-with_lock(Name, Patience, Work) ->
+-spec with_lock(atom(), MaxMs :: pos_integer(), fun(() -> Value)) -> Value.
+with_lock(Name, MaxMs, Work) ->
     Caller = self(),
-    Holder = spawn(fun() -> monitor(process, Caller), receive _ -> ok end end),
-    acquire(Name, Holder, Patience),
+    Holder = spawn(fun() -> hold(monitor(process, Caller), MaxMs) end),
+    acquire(Name, Holder),
+    Holder ! acquired,
     try Work() after Holder ! done end.
 
--spec acquire(atom(), pid(), timeout()) -> true.
-acquire(Name, Holder, Patience) ->
+-spec hold(CallerMonitor :: reference(), MaxMs :: pos_integer()) -> ok.
+hold(Monitor, MaxMs) ->
+    receive
+        acquired -> receive _ -> ok after MaxMs -> ok end;
+        {'DOWN', Monitor, _, _, _} -> ok
+    end.
+
+-spec acquire(atom(), pid()) -> true.
+acquire(Name, Holder) ->
     try register(Name, Holder)
     catch error:badarg ->
         Monitor = monitor(process, Name),
-        receive {'DOWN', Monitor, _, _, _} -> acquire(Name, Holder, Patience)
-        after Patience -> demonitor(Monitor, [flush])
-        end
+        receive {'DOWN', Monitor, _, _, _} -> acquire(Name, Holder) end
     end.

@@ -28,6 +28,12 @@ defmodule DocsCacheTest do
       def encode(struct, protocol), do: StandIn.json(%{Application.fetch_env!(:docs_cache, :key).() => struct.id}, protocol)
     end
   end
+
+  defmodule Zoned do
+    @type zone :: #{Enum.map_join(1..420, " | ", &":america_some_city_#{&1}")}
+    @spec book() :: {:ok, integer} | {:error, {:zones_differ, %{from: zone, to: zone}}}
+    def book, do: nil
+  end
   """
 
   setup_all do
@@ -89,6 +95,12 @@ defmodule DocsCacheTest do
     refute is_map_key(function, "result")
   end
 
+  test "details that are too long to write out cost only the written-out errors" do
+    book = Jason.decode!(answer(Zoned))["book/0"]
+    assert %{"result" => %{"type" => "integer"}, "named" => %{"errors" => [%{"reason" => "zones_differ"}]}} = book
+    refute is_map_key(book, "errors")
+  end
+
   test "an encoder that has failed, or reads a setting, is described as it writes now" do
     on_exit(fn -> Application.delete_env(:docs_cache, :key) end)
     keys = fn -> Map.keys(Jason.decode!(answer(Configured))["get/0"]["result"]["properties"] || %{}) end
@@ -106,7 +118,9 @@ defmodule DocsCacheTest do
     Application.put_env(:docs_cache, :key, fn -> send(test, :hangs) && Process.sleep(:infinity) end)
     hanging = ask(Configured)
     assert_receive :hangs
+    lock = Process.monitor(:beamgate_describes_any)
     assert answer(Cyclic6) =~ "Cyclic7"
+    assert_receive {:DOWN, ^lock, _, _, _}, 10_000
     Application.put_env(:docs_cache, :key, fn -> "freed" end)
     waiting = ask(Configured)
     Task.shutdown(hanging, :brutal_kill)

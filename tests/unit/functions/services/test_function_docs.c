@@ -72,12 +72,12 @@ static int teardown(void **state)
 static void a_question_is_not_repeated_while_the_node_works_on_it(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < 12; i++) {
+    for (unsigned i = 0; i < 5; i++) {
         run_s(10);
         (void)function_docs_refresh(docs, NULL);
     }
     assert_int_equal(world.calls, 1);
-    assert_true(world.call[0].timeout_us > 120ULL * SECOND_US);
+    assert_int_equal(world.call[0].timeout_us, 60ULL * SECOND_US);
     assert_true(function_docs_is_awaited(docs, function("a")));
 }
 
