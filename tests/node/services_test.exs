@@ -49,6 +49,12 @@ defmodule ServicesTest do
     assert :beamgate_services.recall([app], "orders") == hd(answers)
   end
 
+  test "the term that a gateway of 3.0.0 keeps on the node is left alone", %{app: app, modules: modules} do
+    :persistent_term.put({:beamgate_exposing, app}, {modules, []})
+    assert pull(app, :names) == {:ok, ["orders"]}
+    assert :persistent_term.get({:beamgate_exposing, app}) == {modules, []}
+  end
+
   test "a service whose module has got another name is gone at its next pull", %{app: app, ebin: ebin} do
     assert {:ok, [module]} = pull(app, "orders")
     {:module, _} = :code.load_file(write_service(ebin, module, "sales"))
