@@ -92,6 +92,7 @@ struct node_pull {
     uint64_t missed_us;  /* when its list lost a function */
     uint64_t forces;     /* the service's number when the last list was asked for */
     uint32_t retries;    /* pulls in a row that have to be repeated soon */
+    uint32_t timeouts;   /* calls that have timed out since all last went well */
     uint32_t refused;
     bool is_settled;     /* whether the same version again means that there is nothing to do */
     bool has_answered;   /* well, in its last pull */
@@ -129,6 +130,7 @@ struct pulled_service {
     /* this round, which lasts while any node is being asked */
     uint32_t active;
     bool in_round;
+    bool is_round_forced;
     bool is_beginning; /* set while pulls are being begun */
     uint64_t began_us; /* while somebody wants to be told only */
     bool has_stored;
@@ -207,6 +209,8 @@ const char *pull_hint(const struct pulled_service *s);
 /* Asks the node for its version, and for its list unless that version is known. A pull that has to wait stays in
  * PULL_WAITING, and this is called again when its timer fires. */
 void pull_ask(struct node_pull *p);
+/* Forgets the call, if there is one. Its function goes on running on the node. */
+void pull_cancel(const struct node_pull *p, handle_t *call);
 /* Is the callback of node_pull.deadline. */
 void pull_on_deadline(struct timer *t);
 /* Returns whether the supporter is the ConfigDb of an Elixir gateway, which a push cannot name (E-049). */
@@ -218,6 +222,8 @@ bool pull_reads_config_db(const struct service_config *config);
 bool pull_turn_take(struct node_pull *p);
 /* Passes the pull's turn on, or ends its wait for one. */
 void pull_turn_end(struct node_pull *p);
+/* Gives a turn to every pull that waits for this node now. */
+void pull_turns_give_all(struct config_puller *puller, struct slice node);
 
 /* ---- pull_modules.c ---- */
 

@@ -63,14 +63,14 @@ static void put_pulled(struct ctl_job *job)
     buf_puts(&job->later, "}}\n");
 }
 
-/* Pulls have timeouts of their own, so this ends. */
+/* A pull has its own timeouts. Its retries are not awaited, since those of many services may overlap without end. */
 static void look_at_pulls(struct timer *t)
 {
     struct ctl_job *job = container_of(t, struct ctl_job, timer);
     struct config_puller_status s;
     bool going_on = false;
     for (size_t pos = 0; config_puller_next(job->o->puller, &pos, &s);)
-        going_on = going_on || (is_pulled(job, &s) && s.next_pull_us == 0);
+        going_on = going_on || (is_pulled(job, &s) && s.owes_result);
     if (going_on && timer_arm_in(job->o->timers, t, LOOK_US) == BG_OK)
         return;
     put_pulled(job);
