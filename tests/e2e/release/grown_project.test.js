@@ -85,7 +85,7 @@ it("F-206: an edit is compiled once, and only the changed modules' files are rea
   const functions = [
     "{Beamgate.Dev.Compiler, :recompile, 1}",
     "{GrownWeb.Service1, :get_config, 0}",
-    "{Beamgate.Project, :exports, 1}",
+    "{Beamgate.Project, :exports?, 3}",
     "{:code, :module_status, 1}",
   ];
   const [compilations, questions, ...reads] = await counted(functions, async () => {
@@ -93,8 +93,7 @@ it("F-206: an edit is compiled once, and only the changed modules' files are rea
     for (let n = 0; n < 3; n++) await call(server, "s0/get");
   });
   assert.deepEqual({ compilations, questions }, { compilations: 1, questions: 1 });
-  // The files of the earlier cases may have been too new to be trusted. The project has over 50 modules.
-  assert.ok(Math.max(...reads) <= 15, `${reads} files are read`);
+  assert.deepEqual(reads, [1, 1]);
 });
 
 it("F-206: the first call after an edit of a context's type takes the new arguments", async (t) => {

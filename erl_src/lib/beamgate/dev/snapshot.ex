@@ -28,7 +28,7 @@ defmodule Beamgate.Dev.Snapshot do
     Enum.uniq(restamped ++ rewritten)
   end
 
-  # Path.wildcard/1 takes five times as long, since it also tries to list each file.
+  # Path.wildcard/1 would more than double the time, since it also tries to list each file.
   @spec stamps(Path.t(), [String.t()]) :: [{Path.t(), {integer(), integer()}}]
   defp stamps(path, extensions) do
     case with({:ok, info} <- :file.read_file_info(path, [:raw, time: :posix]), do: File.Stat.from_record(info)) do
