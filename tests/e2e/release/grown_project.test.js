@@ -101,7 +101,7 @@ it("F-206: the first call after an edit of a context's type takes the new argume
   assert.equal((await call(server, "s1/create", { attrs: { title: "a", rank: 1.5 } })).rank, 1.5);
 });
 
-it("F-206: a call with a callback waits while a pull compiles", async (t) => {
+it("S-2061: a call with a callback waits while a pull compiles", async (t) => {
   const wait = "Enum.find(Stream.interval(20), fn _ -> :persistent_term.get(:may_go_on, false) end)";
   change(t, files.controller(), (source) => `:persistent_term.put(:waits, true)\n${wait}\n${source}`);
   await eventually(async () => (await server.run(":persistent_term.get(:waits, false)")) === "true", "it compiles");
@@ -110,6 +110,18 @@ it("F-206: a call with a callback waits while a pull compiles", async (t) => {
   await eventually(async () => (await server.run(queue)).split("{:current, ").length === 3, "both calls wait");
   await server.run(":persistent_term.put(:may_go_on, true)");
   await Promise.all(calls);
+});
+
+it("F-206: a module is served from when it is added until it no longer is a service", async (t) => {
+  const names = () => server.run(`${RELOADER}.service_names()`, LONG_MS);
+  const source = (line) => `defmodule GrownWeb.Added do\n  ${line}\nend\n`;
+  const file = write(project.dir, "lib/added.ex", source('use Beamgate.Service, name: "added"'));
+  t.after(() => fs.rmSync(file));
+  await call(server, "s1/get");
+  assert.match(await names(), /"added".*"s0"/);
+  fs.writeFileSync(file, source("def plain, do: 1"));
+  await call(server, "s1/get");
+  assert.doesNotMatch(await names(), /"added"/);
 });
 
 it("F-214: a callback that has been renamed gets its note, though its service is not compiled", async (t) => {
