@@ -7,7 +7,7 @@
 #       costs          measures and rewrites each row under Costs in docs/performance.md
 #       performance    does that, and then measures all else on that page
 #       overload, notices, records, guide   need PostgreSQL; each one's script lists its settings
-#       messages       needs hex or DEPS_DIR
+#       messages, grown   need hex or DEPS_DIR
 #       wide           needs a git clone
 #       instructions   needs valgrind
 #       large, costly_address, soak_memory, scale   take long
@@ -36,7 +36,7 @@ only=$(echo ${ONLY:-$usual})
 if [ "$only" = costs ] || [ "$only" = performance ]; then
     export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
     [ "$only" = costs ] || only="deploys overload"
-    only="$only gen_api records messages guide pages"
+    only="$only gen_api records messages guide grown pages"
 fi
 [ -z "${ELIXIR_BIN:-}" ] || PATH=$ELIXIR_BIN:$PATH
 service_nodes=bench_service@127.0.0.1
@@ -467,6 +467,10 @@ fi
 if wants compile_time; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/compile_time.js" || die "case compile_time failed"
+fi
+if wants grown; then
+    echo
+    HOME="$home" BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/grown.js" || die "case grown failed"
 fi
 if wants soak_memory; then
     echo
