@@ -9,6 +9,14 @@ defmodule JsonTest.Plain do
   defstruct password: "secret"
 end
 
+defmodule JsonTest.Failing do
+  defstruct [:how]
+
+  defimpl Nestru.Encoder do
+    def gather_fields_from_struct(%{how: how}, _), do: how.("secret")
+  end
+end
+
 # A stand-in for Ecto, of which the gateway calls one function.
 defmodule Ecto.Changeset do
   def traverse_errors(changeset, fun), do: Enum.group_by(changeset.errors, &elem(&1, 0), &fun.(elem(&1, 1)))
@@ -80,6 +88,26 @@ defmodule JsonTest do
   test "a reason names types and no values" do
     assert result([%Plain{}]) ==
              {:error, "cannot encode JsonTest.Plain: Jason.Encoder is not implemented for JsonTest.Plain"}
+  end
+
+  test "no failure of an encoder quotes a value" do
+    for how <- [
+          &{:error, &1},
+          &{:error, %{password: &1}},
+          &{:error, {:invalid, &1}},
+          &{:error, %Plain{password: &1}},
+          &{:ok, [&1]},
+          &{:ok, %{field: {&1}}},
+          &raise/1,
+          &throw/1,
+          &exit/1,
+          &String.to_integer/1,
+          &Map.fetch!(%{password: &1}, :other)
+        ] do
+      assert {:error, reason} = result([%JsonTest.Failing{how: how}])
+      assert reason =~ "JsonTest.Failing"
+      refute reason =~ "secret"
+    end
   end
 
   test "an exception gives its status (E-205)" do

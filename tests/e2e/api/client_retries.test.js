@@ -72,6 +72,24 @@ it("by channel, the same holds for a connection that ends while the call runs", 
   assert.deepEqual([(await errorOf(world, world.api)).outcome, world.requests.length], ["unknown", 1]);
 });
 
+it("a stream that has started is not repeated for a call in onStart that has not run", async () => {
+  const world = new LiveWorld();
+  let starts = 0;
+  const refusal = response(503, { code: "unavailable", message: "no", outcome: "not_run", can_retry: true });
+  const fetch = async (url) => {
+    if (url.endsWith("save")) return refusal();
+    starts++;
+    const unread = [Buffer.from("event: start\ndata: null\n\n")];
+    const read = () => (unread.length ? Promise.resolve({ value: unread.pop() }) : new Promise(() => {}));
+    return { ok: true, body: { getReader: () => ({ read }) } };
+  };
+  const api = world.client.createHttpClient("/api", { fetch });
+  const first = api.stream("board/feed", {}, { retries: RETRIES, onStart: () => api.call("board/save") }).next();
+  const failure = first.catch((error) => error);
+  await world.pass(120000);
+  assert.deepEqual([(await failure).code, starts], ["unavailable", 1]);
+});
+
 it("by HTTP, followers of one live result with different tokens each get their own", async () => {
   const world = new LiveWorld();
   let user;

@@ -197,6 +197,11 @@ describe("a token's end", { concurrency: true }, () => {
     await svc.run(`App.Endpoint.broadcast("room:old", "secret", %{})
       TestPubSub.broadcast_in(App.PubSub.Adapter, "${topic}", "secret")`);
     assert.equal((await listener.recvJson())[3], "secret");
+    const relayed = await svc.run(`erlang = &:rpc.call(:"${gateway.node}", :erlang, &1, &2)
+      sent = for pid <- erlang.(:processes, []), {:label, "${topic}" <> _} <- [erlang.(:process_info, [pid, :label])],
+        do: send(pid, {:relay_message, %{result: "secret"}})
+      erlang.(:node, []) && length(sent)`);
+    assert.deepEqual([relayed, (await listener.recvJson())[4].result], ["2", "secret"]);
     conn.send(["3", "3", "api:more", "phx_join", {}]);
     conn.send(["5", "5", "room:new", "phx_join", {}]);
     assert.deepEqual(await conn.fence(), []);

@@ -220,12 +220,15 @@ describe("files of keys", { concurrency: true }, () => {
     assert.deepEqual(await logins(gateway, jwt, OLD, NEW), [101, 403]);
   });
 
-  it("the operators' token follows its file (N-2801)", async () => {
+  it("the operators' token follows its file, unless it is short (N-2801)", async () => {
     const gateway = await startAlone(run, "", { admin: `token_file: ${write("admin", OLD)}` });
     const status = async (token) =>
       (await httpGet(gateway.adminPort, "/metrics", { headers: { authorization: `Bearer ${token}` } })).status;
     await gateway.notices(/token read again/, () => write("admin", NEW));
     assert.deepEqual([await status(OLD), await status(NEW)], [401, 200]);
+    const half = THIRD.slice(0, 19);
+    await gateway.notices(/token (not reloaded|read again)/, () => write("admin", half));
+    assert.deepEqual([await status(half), await status(NEW)], [401, 200]);
   });
 
   for (const workers of [0, 2])

@@ -405,7 +405,8 @@ it("keeps the token out of the crash of a download's function (F-1622)", async (
     assert.equal((await read(await get(url, FAR))).status, 500);
     await far.waitLine(/key :exporter not found/, 15000, from);
   }
-  assert.doesNotMatch(near.log(1000) + far.log(1000), new RegExp(desk.SECRET));
+  for (const spelling of ["utf8", "hex"])
+    assert.doesNotMatch(near.log(1000) + far.log(1000), new RegExp(Buffer.from(desk.SECRET).toString(spelling)));
 });
 
 it("tells the client whether two first steps are those of one user (F-1631)", async () => {

@@ -105,12 +105,14 @@ defmodule Helpdesk do
   @spec export_token(Beamgate.Service.caller(), boolean) :: String.t()
   @expose allow: :any_authenticated
   def export_token(caller, reads_early) do
-    source = if reads_early, do: own_token(caller), else: caller
+    source = if reads_early, do: spelled(own_token(caller)), else: caller
     Beamgate.Files.download_url({__MODULE__, :leak_own, [source]}, "export.csv")
   end
 
-  def leak_own(%{} = caller), do: leak_own(own_token(caller))
+  def leak_own(%{} = caller), do: leak_own(spelled(own_token(caller)))
   def leak_own(token), do: Map.fetch!(%{token: token}, :exporter)
+
+  defp spelled(token), do: {token, Base.encode16(token, case: :lower)}
 
   ## Results that a test has stored
 
