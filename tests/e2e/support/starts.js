@@ -153,7 +153,9 @@ function describeOwnGateway(project, umbrella) {
   // The first call is made in the middle of the boot, and again until the gateway acknowledges it.
   async function starts(line, cwd) {
     const port = await freePort();
-    const flags = line === "mix beamgate.dev" ? ` --port ${port} --admin-port ${await freePort()}` : "";
+    // Two tests that found the console's usual port free at once would both try to take it.
+    const admin = /^(iex -S )?mix (phx.server|beamgate.dev)$/.test(line) ? ` --admin-port ${await freePort()}` : "";
+    const flags = line === "mix beamgate.dev" ? ` --port ${port}${admin}` : admin;
     await project.boot(line + flags, { cwd, port });
     const early = await project.addNote(port).catch(() => null);
     project.endBoot();
