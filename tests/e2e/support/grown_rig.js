@@ -55,7 +55,8 @@ class Grown {
   async serve(more = {}) {
     const port = await freePort();
     const options = { cwd: this.dir, env: { ...this.run.env, ...this.env, PORT: `${port}`, ...more } };
-    const server = this.run.add(new BeamNode("mix", "mix", ["phx.server", ...DRIVEN], options));
+    const words = ["phx.server", ...(more.BEAMGATE_DISABLE ? [] : ["--admin-port", `${await freePort()}`]), ...DRIVEN];
+    const server = this.run.add(new BeamNode("mix", "mix", words, options));
     server.port = port;
     await server.waitLine(/=> ready/, LONG_MS);
     await eventually(async () => (await post(server, "/")).text === "a page", "a page", LONG_MS);
