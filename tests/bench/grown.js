@@ -8,7 +8,7 @@ const { on, once } = require("node:events");
 const fs = require("node:fs");
 const { WebSocket } = require("ws");
 const { BeamNode, ROOT, atLast, eventually, freePort, sleep, within } = require("../e2e/harness");
-const { Grown, LONG_MS, addComment, call, compiledCount } = require("../e2e/support/grown_rig");
+const { Grown, LONG_MS, addComment, call, compiledCount, untilAllAsked } = require("../e2e/support/grown_rig");
 const { jwt, post } = require("../e2e/support/http_client");
 const { ROUNDS, measure, median, medianRound, publish } = require("./call_rig");
 const { cpuUs, proc, reportCost } = require("./costs");
@@ -63,8 +63,9 @@ async function edits(project, env, request) {
   const processes = pid ? [server, { process: { pid } }] : [server];
   const settle = async () => {
     await sleep(PULL_MS);
-    for (const name of pid ? ["Reloader", "Types"] : [])
-      await server.run(`:sys.get_state(Beamgate.Dev.${name}, :infinity) && :ok`, LONG_MS);
+    if (!pid) return;
+    await untilAllAsked(server);
+    await server.run(":sys.get_state(Beamgate.Dev.Types, :infinity) && :ok", LONG_MS);
   };
   const edit = async (file) => {
     const [from, before] = [server.lines.length, cpuUs(processes)];

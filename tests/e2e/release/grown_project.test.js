@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Run, eventually } = require("../harness");
-const { Grown, LONG_MS, addComment, call, compiledCount } = require("../support/grown_rig");
+const { Grown, LONG_MS, addComment, call, compiledCount, untilAllAsked } = require("../support/grown_rig");
 const { write } = require("../support/manual");
 
 const { GROWN_SIZE } = process.env;
@@ -35,15 +35,13 @@ function change(t, file, edit) {
   fs.writeFileSync(file, edit(old));
 }
 
-const awaitIdle = () => server.run(`:sys.get_state(${RELOADER}, :infinity) && :idle`, LONG_MS);
-
 // Returns the number of calls of each function while `act` runs, and until the reloader has done what follows.
 async function counted(functions, act) {
   const list = `[${functions.join(", ")}]`;
-  await awaitIdle();
+  await untilAllAsked(server);
   await server.run(`for f <- ${list}, do: 1 = :erlang.trace_pattern(f, true, [:call_count])`);
   await act();
-  await awaitIdle();
+  await untilAllAsked(server);
   return (await server.run(`Enum.map(${list}, &:erlang.trace_info(&1, :call_count))`)).match(/\d+/g).map(Number);
 }
 
@@ -94,6 +92,15 @@ it("F-206: an edit is compiled once, and only the changed modules' files are rea
   });
   assert.deepEqual({ compilations, questions }, { compilations: 1, questions: 1 });
   assert.deepEqual(reads, [1, 1]);
+});
+
+it("F-206: after an edit, the reloader takes calls between any two services that it asks", async () => {
+  const services = Number(await server.run(`length(${RELOADER}.service_names())`, LONG_MS));
+  const [turns] = await counted([`{${RELOADER}, :handle_cast, 2}`], async () => {
+    addComment(files.controller());
+    await call(server, "s0/get");
+  });
+  assert.ok(turns >= services, `${turns} turns for ${services} services`);
 });
 
 it("F-206: the first call after an edit of a context's type takes the new arguments", async (t) => {

@@ -74,8 +74,15 @@ async function call(server, name, args = { id: 1 }) {
   return json;
 }
 
+// Waits until the reloader has asked all services. Its last step comes after the first answer that none is left.
+async function untilAllAsked(server) {
+  const unasked = () => server.run(":sys.get_state(Beamgate.Dev.Reloader, :infinity).unasked", LONG_MS);
+  await eventually(async () => (await unasked()) === "[]", "all services are asked", LONG_MS);
+  await unasked();
+}
+
 // Returns the number of files that Mix has compiled, by what it has printed.
 const compiledCount = (lines) =>
   [...lines.join("\n").matchAll(/Compiling (\d+) files? /g)].reduce((sum, [, count]) => sum + Number(count), 0);
 
-module.exports = { Grown, LONG_MS, addComment, call, compiledCount };
+module.exports = { Grown, LONG_MS, addComment, call, compiledCount, untilAllAsked };
