@@ -15,7 +15,7 @@ portable: $(SRC:c_src/%.c=$(BUILD)/%.o) $(GENERATED_OBJ) $(PORTABLE_OBJ) ## the 
 	$(Q)OBJCOPY="$$($(CC) -print-prog-name=objcopy)" sh rel/split_symbols.sh $(BUILD)/portable/beamgate $(BUILD)/portable.debug
 	$(Q)SYSROOT="$(SYSROOT)" sh rel/portable.sh $(VERSION) $(BUILD)/portable/beamgate $(ERL_INTERFACE) $(call inside,2)
 
-# A package fits the release that built it, so its version names that: 3.0.0+debian12.
+# A package fits the release that built it, so its version names that: 3.1.0+debian12.
 DEB_VERSION = $(VERSION)+$(shell . /etc/os-release && echo "$$ID$${VERSION_ID:-}" | tr -cd a-z0-9.)
 DEB = build/beamgate_$(DEB_VERSION)_$(shell dpkg --print-architecture).deb
 deb: $(BUILD)/beamgate ## a Debian package for this machine's release and architecture, and its symbols, in build/

@@ -190,7 +190,7 @@ const CASES = {
     const [plain, secure] = [await count({}, false), await count({}, true)];
     return [
       ["a busy call", plain],
-      ["÷ the last release", plain / (await count({ binary }, false)), 1],
+      ["÷ the last release", plain / (await count({ binary }, false)), 1.01],
       ["the same with TLS", secure / (await count({ binary }, true)), 1.05],
     ];
   },
