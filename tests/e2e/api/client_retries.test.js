@@ -72,6 +72,55 @@ it("by channel, the same holds for a connection that ends while the call runs", 
   assert.deepEqual([(await errorOf(world, world.api)).outcome, world.requests.length], ["unknown", 1]);
 });
 
+for (const [topic, event, drained, sendings] of [
+  ["beamgate:handover", "drained", "api:1", 2],
+  ["beamgate:handover", "drained", "api:10", 1],
+  ["beamgate:handover", "drained", "api:", 1],
+  ["beamgate:handover", "other", "api:1", 1],
+  ["room", "drained", "api:1", 1],
+])
+  it(`in a handover of api:1, ${event} of ${drained} on ${topic} makes ${sendings} of an unanswered call`, async () => {
+    const world = new LiveWorld();
+    const channel = Object.assign(world.channel(), { topic: "api:1" });
+    const listeners = [];
+    Object.assign(channel.socket, { onMessage: (listener) => listeners.push(listener), onClose() {}, onOpen() {} });
+    world.workMs = () => 2000;
+    void world.client.createClient(channel).attempt("board/save", { row: 0 });
+    await world.pass(500);
+    world.emit("error", { reason: "restart" });
+    for (const listener of listeners) listener({ topic, event, payload: { topic: drained } });
+    world.emit("phx_reply", { status: "ok" }, channel.joinRef());
+    await world.pass(500);
+    assert.equal(world.requests.length, sendings);
+  });
+
+// Returns a socket whose token has a minute left, and which notes the tokens that renew it.
+function renewableSocket(world) {
+  const tokens = [];
+  const reply = {
+    receive(status, hook) {
+      if (status === "ok") hook({ expires_in_ms: 60000 });
+      return reply;
+    },
+  };
+  const push = (_event, { token }) => tokens.push(token) && reply;
+  const channel = { canPush: () => true, join: () => reply, push, onError() {}, onClose() {} };
+  return { ...world.channel().socket, tokens, channel: () => channel, onError() {} };
+}
+
+it("each socket is renewed once, with the token of its newest client", async () => {
+  const world = new LiveWorld();
+  const [shared, other] = [renewableSocket(world), renewableSocket(world)];
+  const addClient = (socket, token) => world.client.createClient({ ...world.channel(), socket }, { token });
+  addClient(shared, () => "admin");
+  await world.pass(31000);
+  addClient(shared, () => "demoted");
+  addClient(shared, undefined);
+  addClient(other, () => "eve");
+  await world.pass(31000);
+  assert.deepEqual([shared.tokens, other.tokens], [["admin", "demoted"], ["eve"]]);
+});
+
 it("a stream that has started is not repeated for a call in onStart that has not run", async () => {
   const world = new LiveWorld();
   let starts = 0;

@@ -151,6 +151,19 @@ describe("requests by hand", () => {
       if (code === -32022) assert.ok(answer.json.error.data.supported.includes(MODERN));
     });
 
+  it("compares the headers of an older client with its body too", async () => {
+    const body = request("tools/call", { name: "web_table", _meta: {} });
+    for (const version of [null, "2025-11-25", "2024-11-05"]) {
+      const usual = { "mcp-protocol-version": version };
+      const ask = async (sent) => (await post(gateway, "/mcp", body, { ...usual, ...sent })).json;
+      for (const name of ["web_info", "web_tabl", "web_table2", "WEB_TABLE", `=?base64?${btoa("web_info")}?=`])
+        assert.equal((await ask({ "mcp-name": name })).error?.code, -32020, `${version} ${name}`);
+      assert.equal((await ask({ "mcp-name": ["web_table", "web_info"] })).error?.code, -32020, "two names");
+      assert.equal((await ask({ "mcp-method": "tools/list" })).error?.code, -32020, "another method");
+      assert.ok((await ask({ "mcp-method": "tools/call", "mcp-name": "web_table" })).result);
+    }
+  });
+
   it("has empty lists of resources and prompts", async () => {
     const lists = { resources: "resources", resourceTemplates: "resources/templates", prompts: "prompts" };
     for (const [key, kind] of Object.entries(lists)) {

@@ -22,6 +22,10 @@ sockets:
       - {topic: usual}
       - {topic: open, require_verified_user_id: false}
       - {topic: trusting, override_user_id: false}
+      - {topic: members, require_user: true}
+      - {topic: open_to_members, require_user: true, require_verified_user_id: false}
+      - {topic: staff, roles: [staff]}
+      - {topic: open_to_staff, roles: [staff], require_verified_user_id: false}
 services: [{service: club, ${NODES}, function: get_config}, {service: hand, ${NODES}, function: by_hand}]
 functions: [{match: club/bounded, max_running_per_node: 2}]
 http_api: {path: /api, channel: ${channel}}
@@ -71,6 +75,15 @@ it("tells a guest of no other function, and keeps the challenge of MCP (F-261)",
   }
   assert.equal((await byMcp(usual, "tools/list")).status, 401);
 });
+
+for (const [channel, refusal] of [["members", 401], ["open_to_members", 401], ["staff", 401], ["open_to_staff", 403]])
+  it(`keeps a guest out of HTTP and MCP, if the guest could not join their channel: ${channel}`, async (t) => {
+    const gateway = await run.gateway(settings(channel), { name: channel });
+    t.after(() => gateway.stop());
+    assert.equal((await byHttp(gateway, "club/log_in")).status, refusal);
+    assert.equal((await byMcp(gateway, "tools/call", { name: "club_log_in" })).status, refusal);
+    assert.equal((await byHttp(gateway, "club/log_in?user=ada")).status, channel.endsWith("staff") ? 403 : 200);
+  });
 
 it("asks a guest to log in, whatever a callback would say (F-262)", async () => {
   for (const name of ["unbanned", "me", "staff", "follow", "judged_async"]) {

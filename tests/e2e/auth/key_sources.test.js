@@ -128,6 +128,16 @@ describe("keys", { concurrency: true }, () => {
     await becomes(403, gateway, "rotated", fresh);
   });
 
+  // A client's wait is shorter than the timeout of a fetch.
+  it("that a silent issuer still owes admit nobody at the end of the wait (P-007)", async () => {
+    const gateway = await run.gateway(settings({ silent: byUrl("silent") }), { name: "silent" });
+    const fresh = jwt(undefined, { pair: second, kid: "b" });
+    await becomes(101, gateway, "silent", jwt());
+    pages["/silent"] = () => {};
+    const call = post(gateway, "/api/no/function", {}, bearer(fresh)).then((response) => response.status);
+    assert.deepEqual(await Promise.all([status(gateway, "silent", fresh), call]), [503, 503]);
+  });
+
   it("are taken from sets with oddities", async () => {
     const zipped = (r) => r.writeHead(200, { "content-encoding": "gzip" }).end(zlib.gzipSync(JSON.stringify(KEYS)));
     const methods = {

@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { BALANCER, visitAsStrangers } = require("../support/strangers");
-const { ask } = require("../../hosted/table/page_rows");
+const { ask, begin, bodyOf } = require("../../hosted/table/page_rows");
 
 const SEED = Number(process.env.SEED || 1);
 const PAGES = Number(process.env.STRANGERS_PAGES || 1200);
@@ -43,6 +43,19 @@ it("a whole response leaves its connection for the next request", { skip: COWBOY
     }
   assert.match([...seen].join(" "), /^\[#Port<[\d.]+>\]$/);
 });
+
+// The body is never sent, so the node has read all that has come when it answers.
+for (const framing of [{ "content-length": 4 }, { "transfer-encoding": "chunked" }]) {
+  const title = `a request that still owes its body leaves no connection: ${Object.keys(framing)}`;
+  it(title, { skip: COWBOY && "it needs Bandit" }, async () => {
+    const request = begin(port, "/connection", { method: "POST", headers: { ...framing, connection: "keep-alive" } });
+    request.flushHeaders();
+    const used = String(await bodyOf(await request.answered));
+    request.destroy();
+    assert.match(used, /^\[#Port<[\d.]+>\]$/);
+    assert.notEqual((await ask(port, "/connection")).body, used);
+  });
+}
 
 it("a second answer is named in the node's log", { skip: COWBOY && "it needs Bandit" }, async () => {
   await node.run("Logger.configure(level: :warning)");

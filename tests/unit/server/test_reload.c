@@ -278,13 +278,22 @@ static void an_http_api_that_waits_for_its_removal_keeps_its_list(void **state)
     end(&r);
 }
 
-/* A function named Mod:f, as pushed by nobody in particular. */
-static void put_function(struct server *s, const char *module)
+static void put_mfa(struct buf *b, const char *key, const char *module)
+{
+    term_put_atom(b, key);
+    term_put_tuple(b, 3);
+    term_put_atom(b, module);
+    term_put_atom(b, "f");
+    term_put_nil(b);
+}
+
+/* A function named Mod:f, as pushed by nobody in particular. The field, unless it is NULL, names Helper:f. */
+static void put_function(struct server *s, const char *module, const char *field)
 {
     struct buf b;
     struct fun_config_reasons why;
     buf_init(&b, 0);
-    term_put_map(&b, 6);
+    term_put_map(&b, field ? 7 : 6);
     const char *const texts[][2] = {{"request_type", module}, {"service", "svc"}, {"version", "1.0.0"}};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
         term_put_atom(&b, texts[i][0]);
@@ -296,11 +305,9 @@ static void put_function(struct server *s, const char *module)
     term_put_nil(&b);
     term_put_atom(&b, "timeout");
     term_put_int(&b, 5000);
-    term_put_atom(&b, "mfa");
-    term_put_tuple(&b, 3);
-    term_put_atom(&b, module);
-    term_put_atom(&b, "f");
-    term_put_nil(&b);
+    put_mfa(&b, "mfa", module);
+    if (field)
+        put_mfa(&b, field, "Elixir.Helper");
     struct fun_config *fc = fun_config_from_term(buf_slice(&b), SLICE_NONE, &why);
     if (!fc)
         fail_msg("%s", why.text[0]);
@@ -315,14 +322,31 @@ static void a_stricter_allow_list_removes_functions_at_once(void **state)
     (void)state;
     struct running r;
     start(&r, HEAD);
-    put_function(r.server, "Elixir.A");
-    put_function(r.server, "Elixir.B");
-    put_function(r.server, "Elixir.C");
+    put_function(r.server, "Elixir.A", NULL);
+    put_function(r.server, "Elixir.B", NULL);
+    put_function(r.server, "Elixir.C", NULL);
     assert_int_equal(reload(&r, HEAD "security: {mfa_allowlist: [B]}\n"), BG_OK);
     assert_int_equal(config_db_count(r.server->db), 1);
     struct fun_config *fc;
     assert_int_equal(config_db_find(r.server->db, SLICE_LIT("svc"), SLICE_LIT("Elixir.B"), SLICE_NONE, &fc), CONFIG_FOUND);
     end(&r);
+}
+
+/* S-081 */
+static void a_function_goes_when_its_hook_callback_or_encoder_is_forbidden(void **state)
+{
+    (void)state;
+    static const char *const fields[] = {"before_execute", "after_execute", "permission_callback", "result_encoder"};
+    for (size_t i = 0; i < ARRAY_SIZE(fields); i++) {
+        struct running r;
+        start(&r, HEAD);
+        put_function(r.server, "Elixir.A", fields[i]);
+        assert_int_equal(reload(&r, HEAD "security: {mfa_allowlist: [A, Helper]}\n"), BG_OK);
+        assert_int_equal(config_db_count(r.server->db), 1);
+        assert_int_equal(reload(&r, HEAD "security: {mfa_allowlist: [A, \"Helper:g\"]}\n"), BG_OK);
+        assert_int_equal(config_db_count(r.server->db), 0);
+        end(&r);
+    }
 }
 
 static void rate_limits_are_replaced(void **state)
@@ -366,6 +390,7 @@ int main(void)
         cmocka_unit_test(two_applications_on_one_node_each_get_their_own_nodes),
         cmocka_unit_test(an_http_api_that_waits_for_its_removal_keeps_its_list),
         cmocka_unit_test(a_stricter_allow_list_removes_functions_at_once),
+        cmocka_unit_test(a_function_goes_when_its_hook_callback_or_encoder_is_forbidden),
         cmocka_unit_test(rate_limits_are_replaced),
         cmocka_unit_test(a_server_without_a_file_says_so),
     };

@@ -293,6 +293,49 @@ static void a_reported_member_is_wanted_and_a_new_one_has_to_confirm(void **stat
     pubsub_free(p);
 }
 
+static void on_broadcast(void *ctx, const struct pubsub_message *m)
+{
+    size_t at = strlen(heard);
+    (void)ctx;
+    snprintf(heard + at, sizeof(heard) - at, " %.*s:%s", (int)m->pubsub.len, m->pubsub.ptr, m->own ? "own" : "foreign");
+}
+
+/* B-8701: only the broadcasts of its own PubSubs are meant for the gateway's clients. */
+static void a_pubsub_that_is_only_found_is_not_the_gateways_own(void **state)
+{
+    static const struct pubsub_settings unnamed = {0};
+    const struct pubsub_options o = {&unnamed, &fake_self, &fake_cluster, world.pt, &world.timers,
+                                     world.rc, NULL,       NULL,          NULL};
+    struct err e = {0};
+    (void)state;
+    struct pubsub *p = pubsub_new(&o, &e);
+    assert_non_null(p);
+    heard[0] = '\0';
+    pubsub_listen(p, on_broadcast, NULL);
+    assert_int_equal(pubsub_find_names(p, &e), BG_OK);
+    assert_int_equal(pubsub_join(p, SLICE_LIT("App.PubSub")), BG_OK);
+    node_has(p, 1);
+    timers_run(&world.timers, world.timers.now_us + 1000, 0);
+    feed("{6," WORKER ",''," GROUP "'}", "{forward_to_local,<<\"t\">>,#{},d}");
+    feed("{6," WORKER ",'','Elixir.App.PubSub.Adapter'}", "{forward_to_local,<<\"t\">>,#{},d}");
+    expect_heard(" MyApp.PubSub:foreign App.PubSub:own");
+    pubsub_free(p);
+}
+
+static void with_a_list_of_names_no_other_is_its_own(void **state)
+{
+    (void)state;
+    struct pubsub *p = new_pubsub();
+    pubsub_listen(p, on_broadcast, NULL);
+    assert_int_equal(pubsub_join(p, SLICE_LIT("MyApp.PubSub2")), BG_OK);
+    assert_int_equal(pubsub_join(p, SLICE_LIT("MyApp.Pub")), BG_OK);
+    static const char *const names[] = {"MyApp.PubSub", "MyApp.PubSub2", "MyApp.Pub", "Other.PubSub"};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        feed(textf("{6," WORKER ",'','Elixir.%s.Adapter'}", names[i]), "{forward_to_local,<<\"t\">>,#{},d}");
+    expect_heard(" MyApp.PubSub:own MyApp.PubSub2:foreign MyApp.Pub:foreign Other.PubSub:own");
+    pubsub_free(p);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, world_setup, world_teardown)
 
 int main(void)
@@ -309,6 +352,8 @@ int main(void)
         TEST(nodes_are_greeted_for_a_name_that_is_joined_later),
         TEST(a_lost_node_that_others_still_have_is_told_as_gone),
         TEST(a_reported_member_is_wanted_and_a_new_one_has_to_confirm),
+        TEST(a_pubsub_that_is_only_found_is_not_the_gateways_own),
+        TEST(with_a_list_of_names_no_other_is_its_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
