@@ -355,6 +355,23 @@ defmodule HostTest do
       end
     end
 
+    for how <- ["raise", "stop"] do
+      test "has neither the dictionary nor other messages after a #{how}", %{collector: collector} do
+        pid = open(collector, 1)
+
+        keep_secrets = fn ->
+          Process.put(:token, "hunter2")
+          send(self(), {:beamgate, :text, unquote(how)})
+          send(self(), {:broadcast, "hunter2"})
+          {:text, "kept"}
+        end
+
+        text = reports(pid, fn -> send(pid, keep_secrets) end)
+        assert text =~ "{:proc_lib, :crash}"
+        refute text =~ "hunter2"
+      end
+    end
+
     test "of the collector has no frame and no request", %{collector: collector} do
       push(open(collector, 1), {:text, "hunter2"})
       assert_receive {1, :text, "hunter2"}

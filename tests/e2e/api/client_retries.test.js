@@ -49,6 +49,30 @@ for (const outcome of ["not_run", "unknown", "answered"])
     });
   }
 
+// Without requests.typed_errors, an answer has no code.
+for (const [refusal, isRepeated] of [
+  [{ error: "Permission denied" }, false],
+  [{ error: "Permission denied", outcome: "answered" }, false],
+  [{ error: "Permission denied", code: "permission_denied" }, false],
+  [{ error: "Service temporarily unavailable", can_retry: true }, true],
+  [{ error: "Call timed out", outcome: "unknown" }, true],
+])
+  for (const [kind, follow] of Object.entries({
+    "a live result": (api) => api.live("board/get", { row: 0 }),
+    "a stream with restart": (api) => api.stream("board/feed", {}, { restart: true }),
+  }))
+    it(`${kind} ${isRepeated ? "starts again after" : "ends with"} ${JSON.stringify(refusal)}`, async () => {
+      const world = new LiveWorld();
+      world.refusal = () => refusal;
+      let failure;
+      follow(world.api).next().catch((error) => (failure = error.message));
+      await world.pass(60000);
+      const earlier = world.requests.length;
+      await world.pass(120000);
+      assert.equal(world.requests.length > earlier, isRepeated);
+      assert.equal(failure, isRepeated ? undefined : refusal.error);
+    });
+
 const NO_ANSWERS = {
   "a proxy's 500": response(500, ""),
   "a proxy's 502": response(502, "<h1>Bad Gateway</h1>"),

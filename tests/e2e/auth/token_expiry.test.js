@@ -21,8 +21,18 @@ const HELD = `defmodule Held do
     Enum.find(Stream.interval(20), fn _ -> :persistent_term.get(:go, false) end)
     {:ok, "done"}
   end
+
+  def hook(request, config) do
+    :persistent_term.put({:waits, request.request_id}, true)
+    Enum.find(Stream.interval(20), fn _ -> :persistent_term.get({:go, request.request_id}, false) end)
+    {:ok, request, config}
+  end
 end
-TestService.Supporter.extra([TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000)])`;
+TestService.Supporter.extra([
+  TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000),
+  TestService.Supporter.fun("held_ticks", :stream_ticks, [{"ms", :num}], response_type: :stream, request_info: true,
+    timeout: :infinity, before_execute: {Held, :hook}, hook_timeout: 120_000)
+])`;
 const CHANNELS = '[{topic: "api:*", event: api, broadcasts: true, in_order: false}]';
 const JWT = `type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web`;
 // /socket is also the application's.
@@ -262,6 +272,27 @@ describe("a token's end", { concurrency: true }, () => {
     assert.match(events.body, /"tick":2[^]*event: error\ndata: .*"unauthenticated".*the token has expired.*\n\n$/);
     assert.match(lines.body, /"tick":2[^]*\{"error":.*the token has expired.*\n$/);
     assert.match(call.body, /slept/);
+  });
+
+  it("ends a stream by HTTP that was still in its hook", async () => {
+    const { conn, answer, id } = await inTime(async (exp) => {
+      const [token, id] = [jwt({ exp }), crypto.randomUUID()];
+      const conn = await open(token);
+      const headers = { authorization: `Bearer ${token}`, "content-type": "application/json", "x-request-id": id };
+      const options = { method: "POST", headers, body: '{"ms":100}', ms: 120000 };
+      let hasEnded = false;
+      const answer = httpGet(gateway.port, "/api/user_service/held_ticks", options)
+        .catch((error) => ({ body: error.message }))
+        .finally(() => (hasEnded = true));
+      const waits = async () => (await svc.run(`:persistent_term.get({:waits, "${id}"}, false)`)) === "true";
+      await eventually(async () => hasEnded || (await waits()), "the hook runs");
+      assert.equal(hasEnded, false);
+      return { conn, answer, id };
+    });
+    assert.deepEqual(await within(120000, conn.closed, "the token's end"), EXPIRED);
+    await svc.run(`:persistent_term.put({:go, "${id}"}, true)`);
+    const { body } = await within(atLast(60000), answer, "the stream's end");
+    assert.match(body, /"unauthenticated".*the token has expired/);
   });
 
   it("is put off by a renewal on the application's socket, also by long polling (P-087)", async (t) => {

@@ -66,6 +66,7 @@ defmodule Umbrella do
       http: [ip: Map.fetch!(@ips, ip), port: port],
       https: %{"1" => [port: 8443], "PORT" => [port: System.get_env("PORT")]}[System.get_env("HTTPS")],
       code_reloader: System.get_env("DEVELOPMENT") != nil,
+      debug_errors: System.get_env("DEBUG_ERRORS") != nil,
       url:
         [host: "shop.test"] ++
           for({name, port} <- [URL_HAS_PORT: port, HTTPS: 8443], System.get_env("#{name}") == "1", do: {:port, port})

@@ -891,6 +891,7 @@ static void on_value(void *ctx, struct slice path, struct slice value, bool is_d
 static void what_is_in_force_is_shown_without_secrets(void **state)
 {
     static const char text[] = "node: {cookie: hunter2}\nlisten: {port: 1}\npush: {token: hunter2}\n"
+                               "opentelemetry: {endpoint: \"http://127.0.0.1:4318\", headers: api-key=hunter2}\n"
                                "presence: [{module: P, pubsub: S, topics: [a], meta: {a: 1}}]\n"
                                "limits: {dry_run: [connects_per_s, limits.flood_ms, \"sockets[].timeout_ms\"]}\n"
                                "sockets: [{path: /s, channels: [{topic: a}], auth: [{type: phoenix_token, secret: hunter2, salt: s}]}]\n";
@@ -902,7 +903,7 @@ static void what_is_in_force_is_shown_without_secrets(void **state)
         fail_msg("%s", report_text());
     while (config_next_values(c, c, &at, &item, on_value, &s))
         ;
-    assert_int_equal(s.hidden, 3);
+    assert_int_equal(s.hidden, 4);
     assert_true(s.count > 150 && s.usual > 130 && s.usual < s.count - 5);
     config_free(c);
 }

@@ -364,6 +364,44 @@ static void who_comes_back_gets_what_was_missed(void **state)
     rig_stop(&r);
 }
 
+/* A join gets the first few at once. Before the next turn of the loop, newer messages push the rest out. */
+static void a_replay_whose_rest_is_forgotten_ends_the_channel(void **state)
+{
+    (void)state;
+    enum { KEPT = 100 };
+    struct rig r;
+    char begin[64], position[64], text[256];
+    size_t len;
+    rig_init(&r);
+    r.channels[0].broadcasts = true;
+    r.channels[0].history_size = KEPT;
+    r.channels[0].history_ttl_s = 3600;
+    rig_start(&r);
+    int fd = ws_open(&r, V2);
+    rejoin(&r, fd, "", "", begin);
+    close(fd);
+    WAIT_FOR(&r, edge_connections(r.edge) == 0);
+    for (int i = 0; i < KEPT; i++)
+        assert_int_equal(say(&r, "room:a", "1"), BG_OK);
+    fd = ws_open(&r, V2);
+    snprintf(text, sizeof(text), "[\"1\",\"1\",\"room:a\",\"phx_join\",{\"recover\":\"%s\"}]", begin);
+    ws_text(&r, fd, text);
+    WAIT_FOR(&r, r.metrics.value[METRIC_RECOVERIES] == 1);
+    for (int i = 0; i < KEPT; i++)
+        assert_int_equal(say(&r, "room:a", "2"), BG_OK);
+    assert_int_equal(ws_recv(&r, fd, text, sizeof(text), &len), 0x81);
+    assert_non_null(strstr(text, "\"recovered\":true"));
+    expect_positioned(&r, fd, "1", position);
+    do
+        assert_int_equal(ws_recv(&r, fd, text, sizeof(text), &len), 0x81);
+    while (strstr(text, "\"msg\",1]"));
+    assert_string_equal(text, "[\"1\",\"1\",\"room:a\",\"phx_error\",{\"reason\":\"channel_crash\"}]");
+    rejoin(&r, fd, position, ",\"recovered\":false", begin);
+    close(fd);
+    WAIT_FOR(&r, edge_connections(r.edge) == 0);
+    rig_stop(&r);
+}
+
 static void a_history_ends_with_its_time(void **state)
 {
     (void)state;
@@ -488,6 +526,7 @@ int main(void)
         cmocka_unit_test(a_group_keeps_a_message_once_for_all_who_read_slowly),
         cmocka_unit_test(a_group_has_members_of_both_versions),
         cmocka_unit_test(who_comes_back_gets_what_was_missed),
+        cmocka_unit_test(a_replay_whose_rest_is_forgotten_ends_the_channel),
         cmocka_unit_test(a_history_ends_with_its_time),
         cmocka_unit_test(the_topic_that_was_not_used_forgets_first),
         cmocka_unit_test(others_can_watch_and_refuse_joins),
