@@ -19,7 +19,7 @@ enum { AT_PATH = AT_DETAIL + 8, HEAD_BYTES = AT_PATH + 8 * CHANGE_PATH_MAX, BINA
 
 /* Earlier pushes serve when the nodes of the last one are lost (N-048). Each side of a split may delete or disable. */
 static const uint32_t kept_of[ROLE_COUNT] = {
-    [ROLE_SET] = 1,     [ROLE_PUSH] = 4,     [ROLE_JOIN] = 20,   [ROLE_ENABLE] = 1,
+    [ROLE_SET] = 1,     [ROLE_PUSH] = 4,     [ROLE_JOIN] = 20,      [ROLE_ENABLE] = 1,
     [ROLE_DELETE] = 16, [ROLE_DISABLE] = 16, [ROLE_JOIN_APART] = 32};
 
 uint64_t change_hash(uint64_t seed, struct slice bytes)
