@@ -203,6 +203,14 @@ async function onApplication(world, event) {
   }
 }
 
+// A gateway that is a quarter full lets no acknowledged call wait for a boot (E-9510), and the soak's limits are small.
+// So the only node does not boot while a client fills the gateways.
+const inTurn = (event) => (world, r) => {
+  const result = Promise.resolve(world.lastTurn).then(() => event(world, r));
+  world.lastTurn = result.catch(() => {});
+  return result;
+};
+
 // These cost much CPU, so each happens once in a round of the gate.
 const RARE = {
   ...(!POSIX && { "a worker is killed, and all are upgraded": replaceWorkers }),
@@ -213,7 +221,7 @@ const RARE = {
     return visit(world, r, gateway, { lifeS: 2 ** tries }, (client) => interruptStreams(world, client, () => {}));
   },
   "a node is killed, and boots slowly": killNode,
-  "a service's only node stops and boots slowly": restartSingleNode,
+  "a service's only node stops and boots slowly": inTurn(restartSingleNode),
   "gateways with different DNS answers get the same calls": compareGateways,
   "a node of the application stops in order under writers": (world) => onApplication(world, deployUnderWriters),
   "a node of the application ends its channels, or dies": (world, r) =>
@@ -237,14 +245,14 @@ const RARE = {
   "an address needs more than its share of the CPU": floodFromOneAddress,
   "a client sends input past the limits": async (world, r) =>
     (await Promise.all(world.gateways.map((gateway) => visit(world, r, gateway, {}, sendPastLimits)))).every(Boolean),
-  "a client takes all that it may, and leaves": async (world, r) => {
+  "a client takes all that it may, and leaves": inTurn(async (world, r) => {
     const take = async (client) => {
       times(20, () => client.send("bounded_none", { service: "steady", args: { ms: 100 } }));
       times(150, () => client.send(r.pick(["slow", "slow_async"]), { service: "steady", args: { ms: 700 } }));
       await sleep(1000);
     };
     return !(await Promise.all(world.gateways.map((gateway) => visit(world, r, gateway, {}, take)))).includes(false);
-  },
+  }),
   "a function collapses, and gets a limit": async (world, r) => {
     const gateway = r.pick(world.gateways.filter(({ settings }) => settings.requests.auto_limit));
     const crowd = async (client) => {
