@@ -588,15 +588,14 @@ static int read_condition(const struct invocation *upgrade, struct ctl_condition
 
 /* Most errors are shown only when they have lasted ten seconds, so wait until the new ones are shown or cured. The
  * first reading does not count, because it may only make a check ask its nodes. */
-static int read_settled_condition(const struct invocation *upgrade, const struct ctl_condition *before,
-                                  struct ctl_condition *after)
+static int read_settled_condition(const struct invocation *upgrade, struct ctl_condition *after)
 {
     enum { LOOK_MS = 250, LOOKS_MAX = 48 };
     int rc = read_condition(upgrade, after);
     for (int looks = 0; rc == CTL_EXIT_OK && after->health && looks < LOOKS_MAX; looks++) {
         (void)poll(NULL, 0, LOOK_MS);
         rc = read_quietly(upgrade, "health", after->services, &after->health);
-        if (ctl_pending_errors(after) <= ctl_pending_errors(before))
+        if (ctl_pending_errors(after) == 0)
             break;
     }
     return rc;
@@ -610,7 +609,7 @@ static int ask_for_upgrade(const struct invocation *in)
     int rc = read_condition(in, &before);
     if (rc == CTL_EXIT_OK)
         rc = ask(in);
-    if (rc == CTL_EXIT_OK && read_settled_condition(in, &before, &after) == CTL_EXIT_OK)
+    if (rc == CTL_EXIT_OK && read_settled_condition(in, &after) == CTL_EXIT_OK)
         ctl_tell_losses(&before, &after);
     ctl_condition_fini(&before);
     ctl_condition_fini(&after);

@@ -27,6 +27,7 @@ struct health {
     uint64_t after_us;
     uint64_t since_us; /* start of the next report's trouble, if health_since() was told one */
     uint32_t check_reports;
+    uint32_t open_questions; /* of the last update */
     bool frozen, has_run;
     struct {
         uint64_t value, recent_until_us;
@@ -215,6 +216,7 @@ void health_update(struct health *h)
         publish(h);
         return;
     }
+    h->open_questions = 0;
     h->o.run(h->o.ctx, h);
     h->has_run = true;
     for (uint32_t i = 0; i < h->count; i++) {
@@ -289,9 +291,14 @@ void health_each(struct health *h, finding_fn *fn, void *ctx)
     each_of_severity(h, false, fn, ctx);
 }
 
+void health_awaits_answer(struct health *h)
+{
+    h->open_questions++;
+}
+
 uint32_t health_pending_errors(const struct health *h)
 {
-    uint32_t count = 0;
+    uint32_t count = h ? h->open_questions : 0;
     for (uint32_t i = 0; h && i < h->count; i++)
         count += h->reports[i].finding.is_error && !h->reports[i].shown;
     return count;

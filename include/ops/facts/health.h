@@ -58,7 +58,9 @@ typedef void finding_fn(void *ctx, const struct finding *f);
 /* Updates, and passes each finding of any worker to fn once: the errors of first_check, other errors, and
  * then the warnings. With h NULL there are none. */
 void health_each(struct health *h, finding_fn *fn, void *ctx);
-/* Counts this worker's errors that have yet to last long enough to be shown. h may be NULL. */
+/* Notes that the running check cannot judge until a node has answered. */
+void health_awaits_answer(struct health *h);
+/* Counts this worker's errors that have yet to last long enough to be shown, and the awaited answers. h may be NULL. */
 uint32_t health_pending_errors(const struct health *h);
 
 /* How many findings one check has of one severity. */
