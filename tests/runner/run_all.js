@@ -266,6 +266,8 @@ function choosePhases(target) {
   const unknown = [...only, ...skip].filter((name) => !all.some((step) => step.name === name));
   if (unknown.length) throw new Error(`no step ${unknown} among: ${all.map(({ name }) => name).join(" ")}`);
   if (only.length) return all.filter(({ name }) => only.includes(name));
+  for (const { name, what } of TARGETS[target].flat().filter((step) => skip.includes(step.name)))
+    sum.skipped.push({ name: what, reason: `SKIP names this step: make test ONLY=${name}` });
   const isKept = (phase) => !skip.includes(phase.name);
   const kept = TARGETS[target].filter(isKept).map((phase) => (Array.isArray(phase) ? phase.filter(isKept) : phase));
   return skip.length ? kept : TARGETS[target];
