@@ -13,9 +13,10 @@
 
 -define(TABLE, ?MODULE).
 -define(TABLE_MS, 10000).
-%% An encoder may hang, so a question holds up those about other modules, and those about its own, only for so long.
+%% An encoder may hang, so a question holds up those about other modules only for a turn. Those about its own module
+%% wait for its end, and a question is killed when its life is over.
 -define(TURN_MS, 1000).
--define(MODULE_MS, 60000).
+-define(LIFE_MS, 300000).
 -define(RENEWAL_S, 60).
 
 -type fact() :: {stamp, module()} | {written, term()}.
@@ -30,10 +31,10 @@ answer(Question, Round, Describe) ->
     Answer = fun() -> kept_or_new({beamgate_answer, ?MODULE, Question}, Describe) end,
     %% The workers of all gateways ask the same at the same time, and only the first one does the work.
     Name = list_to_atom("beamgate_describes_" ++ integer_to_list(erlang:phash2(Question))),
-    with_lock(Name, ?MODULE_MS, fun() ->
+    with_lock(Name, fun hold_for_life/1, fun() ->
         case Round of
             none -> Answer();
-            _ -> with_lock(beamgate_describes_any, ?TURN_MS, Answer)
+            _ -> with_lock(beamgate_describes_any, fun hold_for_a_turn/1, Answer)
         end
     end).
 
@@ -127,21 +128,31 @@ open_table() ->
     catch error:badarg -> false % Another question has just opened it.
     end.
 
-%%% Locks. A lock is the name of a process, which ends with the work, with its caller, or after MaxMs.
+%%% Locks. A lock is the name of a process, which ends at the latest with the work or with its caller.
 
--spec with_lock(atom(), MaxMs :: pos_integer(), fun(() -> Value)) -> Value.
-with_lock(Name, MaxMs, Work) ->
+-spec with_lock(atom(), Hold :: fun((Caller :: pid()) -> term()), fun(() -> Value)) -> Value.
+with_lock(Name, Hold, Work) ->
     Caller = self(),
-    Holder = spawn(fun() -> hold(monitor(process, Caller), MaxMs) end),
+    Holder = spawn(fun() -> monitor(process, Caller), Hold(Caller) end),
     acquire(Name, Holder),
     Holder ! acquired,
     try Work() after Holder ! done end.
 
--spec hold(CallerMonitor :: reference(), MaxMs :: pos_integer()) -> ok.
-hold(Monitor, MaxMs) ->
+-spec hold_for_a_turn(Caller :: pid()) -> ok.
+hold_for_a_turn(Caller) ->
     receive
-        acquired -> receive _ -> ok after MaxMs -> ok end;
-        {'DOWN', Monitor, _, _, _} -> ok
+        acquired -> receive _ -> ok after ?TURN_MS -> ok end;
+        {'DOWN', _, _, Caller, _} -> ok
+    end.
+
+%% The life includes the wait for the lock, so that questions do not pile up behind an encoder that always hangs.
+-spec hold_for_life(Caller :: pid()) -> true.
+hold_for_life(Caller) ->
+    _ = erlang:send_after(?LIFE_MS, self(), overdue),
+    receive
+        overdue -> exit(Caller, kill);
+        done -> true;
+        {'DOWN', _, _, Caller, _} -> true
     end.
 
 -spec acquire(atom(), pid()) -> true.

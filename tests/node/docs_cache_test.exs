@@ -126,4 +126,23 @@ defmodule DocsCacheTest do
     Task.shutdown(hanging, :brutal_kill)
     assert Task.await(waiting, :infinity) =~ "freed"
   end
+
+  test "a description is not begun again while it runs, and is killed after five minutes" do
+    test = self()
+    on_exit(fn -> Application.delete_env(:docs_cache, :key) end)
+    Process.flag(:trap_exit, true)
+    :erlang.trace_pattern({:erlang, :send_after, 3}, [{[:_, :_, :overdue], [], []}], [])
+    :erlang.trace(:new_processes, true, [:call])
+    Application.put_env(:docs_cache, :key, fn -> send(test, :hangs) && Process.sleep(:infinity) end)
+    %{pid: hanging} = ask(Configured)
+    assert_receive :hangs
+    assert_receive {:trace, holder, :call, {:erlang, :send_after, [300_000, _, :overdue]}}
+    :erlang.trace(:new_processes, false, [:call])
+    Application.put_env(:docs_cache, :key, fn -> if(Process.alive?(hanging), do: "beside", else: "after") end)
+    waiting = ask(Configured)
+    assert answer(Cyclic8) =~ "Cyclic9"
+    send(holder, :overdue)
+    assert_receive {:EXIT, ^hanging, :killed}
+    assert Task.await(waiting, :infinity) =~ "after"
+  end
 end

@@ -185,14 +185,19 @@ static void run_for_rex(struct beam *b, struct call *c, uint32_t worker, struct 
     buf_fini(&message);
 }
 
-/* Answers a SPAWN_REQUEST of erpc:execute_call/4, which has [Tag, M, F, Args]. */
+/* Answers a SPAWN_REQUEST of erpc:execute_call/4, which has [Tag, M, F, Args]. Until the gateway knows the node's
+ * user process, that list comes inside [Expressions, [{'1', List}], none]. */
 static void run_spawned(struct beam *b, struct call *c, uint32_t worker, const struct dist_message *m)
 {
     struct term_reader r = term_reader(m->payload);
-    struct slice tag;
+    struct slice expressions, tag;
     struct buf report, pid;
     uint32_t n;
-    assert_always(term_read_list(&r, &n) == BG_OK && n == 4 && term_skip(&r, &tag) == BG_OK);
+    assert_always(term_read_list(&r, &n) == BG_OK);
+    if (n == 3)
+        assert_always(term_skip(&r, &expressions) == BG_OK && term_read_list(&r, &n) == BG_OK &&
+                      term_read_tagged_of(&r, "1", 2) && term_read_list(&r, &n) == BG_OK);
+    assert_always(n == 4 && term_skip(&r, &tag) == BG_OK);
     read_mfa(&r, c);
     run(b, c);
     buf_init(&report, 0);

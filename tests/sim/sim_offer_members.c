@@ -142,6 +142,7 @@ void member_start(struct shop_member *m)
     m->exports = node_exports_new(&m->store.call, &s->timers);
     m->puller = config_puller_new(&(struct config_puller_options){.self = slice_str(m->name),
                                                                   .store = &m->store,
+                                                                  .supporter_call = m->store.call,
                                                                   .exports = m->exports,
                                                                   .nodes = &m->registry,
                                                                   .timers = &s->timers});

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, eventually, sleep } = require("../harness");
+const { Run, config, ctl, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 
 const CODE = `
@@ -58,6 +58,10 @@ defmodule Ways do
     Agent.update(:leaders, &[leader() | &1])
     {:ok, []}
   end
+end
+
+defmodule Hanging do
+  def configs, do: Agent.update(:stored, Kernel, :++, [[self()]]) && Process.sleep(:infinity)
 end
 
 Agent.start(fn -> [] end, name: :stored)
@@ -303,6 +307,20 @@ describe("calls as the library makes them", () => {
 
     it("what the first pull prints stays on its node", async () => {
       await eventually(async () => (await svc.run("Agent.get(:leaders, &Enum.uniq/1)")) === "[true]", "a pull");
+    });
+
+    it("a pull that has timed out is killed before it is repeated (S-8100)", async () => {
+      await clear();
+      const text = config()
+        .replace("services:\n", `$&${service("hanging", "Hanging")}`)
+        .replace(/(^pull:\n[^]*?timeout_ms:) \d+/m, "$1 1000");
+      const gw = await run.gateway(text, { name: "pulling" });
+      const pulls = () => svc.run("Agent.get(:stored, & &1) |> Enum.map(&Process.alive?/1)");
+      await gw.waitLine(/functions not pulled.*service="hanging".*:timeout.*failures=2/);
+      await eventually(async () => (await pulls()) === "[true]", "the first pull runs alone");
+      await ctl(gw, "pull");
+      await eventually(async () => (await pulls()) === "[false, true]", "the second one has taken its place");
+      await gw.stop();
     });
   });
 

@@ -541,7 +541,7 @@ static void calls_over_rex_give_what_the_function_did(void **state)
 static void calls_over_spawn_give_the_same(void **state)
 {
     (void)state;
-    call(CALL_SPAWN, "erlang", "abs", "[-7]"); /* asks for the user process, and goes over rex */
+    call(CALL_SPAWN, "erlang", "abs", "[-7]"); /* asks for the user process */
     uint64_t packets = gw->packets;
     expect_call(CALL_SPAWN, MF("erlang", "abs"), "[-7]", CALL_RETURN, "7");
     assert_int_equal(gw->packets - packets, 2); /* SPAWN_REPLY and MONITOR_P_EXIT: not one message of rex */

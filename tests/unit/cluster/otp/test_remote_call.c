@@ -366,7 +366,21 @@ static void an_answer_that_is_too_large_ends_its_call(void **state)
 #define USER "<svc@h:50.0>"
 #define WORKER "<svc@h:60.0>"
 
-/* Makes the peer's user process known: the first call asks for it and goes over rex itself. */
+static const char *ref_of(handle_t h)
+{
+    return textf("&" GW ":%u.%u.0", handle_index(h), handle_generation(h));
+}
+
+/* Expects the request of a call whose worker must look up its own group leader. */
+static void expect_evaluated(handle_t h)
+{
+    char *sent = fake_sent(world.l);
+    assert_non_null(sent);
+    assert_non_null(strstr(sent, textf("{29,%s,%s,%s,{erl_eval,exprs,3},[monitor]}", ref_of(h), me, me)));
+    free(sent);
+}
+
+/* Makes the peer's user process known: the first call asks for it, and does not wait for the answer. */
 static void learn_user(const char *pid)
 {
     handle_t h = call_abs(CALL_SPAWN, 1000000);
@@ -378,18 +392,10 @@ static void learn_user(const char *pid)
     assert_non_null(strstr(ask, "{call,erlang,whereis,[user],user}"));
     tag = strtoll(strchr(gen_call + 14, ',') + 1, NULL, 10);
     free(ask);
-    char *call = fake_sent(world.l);
-    assert_non_null(strstr(call, "{call,erlang,abs,[-7],user}"));
-    free(call);
+    expect_evaluated(h);
     feed(textf("{22,<svc@h:9.0>,%s}", me), textf("{%lld,%s}", tag, pid));
-    answer(h, "7");
-    expect_done(CALL_RETURN, "7");
+    remote_call_cancel(world.rc, h);
     expect_nothing(world.l);
-}
-
-static const char *ref_of(handle_t h)
-{
-    return textf("&" GW ":%u.%u.0", handle_index(h), handle_generation(h));
 }
 
 static handle_t spawned_call(void)
@@ -596,7 +602,7 @@ static void timeout_and_cancel_stop_the_remote_work(void **state)
     assert_int_equal(res.count, 0);
 }
 
-static void node_without_spawn_or_without_user_is_called_over_rex(void **state)
+static void only_a_node_without_spawn_is_called_over_rex(void **state)
 {
     (void)state;
     world.l->flags &= ~(UINT64_C(1) << 32);
@@ -608,9 +614,7 @@ static void node_without_spawn_or_without_user_is_called_over_rex(void **state)
     expect_done(CALL_RETURN, "7");
     world.l->flags |= UINT64_C(1) << 32;
     learn_user("undefined");
-    h = call_abs(CALL_SPAWN, 1000);
-    expect_sent(world.l,
-                textf("{6,%s,'',rex} | {'$gen_call',{%s,%lld},{call,erlang,abs,[-7],user}}", me, me, tag_of(h)));
+    expect_evaluated(call_abs(CALL_SPAWN, 1000));
     expect_nothing(world.l);
 }
 
@@ -619,10 +623,7 @@ static void foreign_user_is_not_believed(void **state)
 {
     (void)state;
     learn_user("<other@h:1.1>");
-    call_abs(CALL_SPAWN, 1000);
-    char *sent = fake_sent(world.l);
-    assert_non_null(strstr(sent, "'$gen_call'"));
-    free(sent);
+    expect_evaluated(call_abs(CALL_SPAWN, 1000));
 }
 
 static void a_report_that_is_too_large_ends_its_call(void **state)
@@ -832,7 +833,7 @@ int main(void)
         TEST(a_starting_node_is_not_flooded_with_calls_of_what_it_lacks),
         TEST(refused_spawn_ends_the_call),
         TEST(timeout_and_cancel_stop_the_remote_work),
-        TEST(node_without_spawn_or_without_user_is_called_over_rex),
+        TEST(only_a_node_without_spawn_is_called_over_rex),
         TEST(foreign_user_is_not_believed),
         TEST(a_report_that_is_too_large_ends_its_call),
         TEST(next_link_is_asked_for_its_user_as_soon_as_it_is_up),

@@ -96,7 +96,8 @@ static int setup(void **state)
     f.failed = config_failed_new(20);
     f.store = (struct offer_store){{.ctx = &f, .node_up = node_up, .begin = no_call, .node_state = node_state},
                                    f.db, f.failed, &f.metrics, .timers = &f.timers};
-    struct config_puller_options po = {.store = &f.store, .nodes = &f.nodes, .timers = &f.timers};
+    struct config_puller_options po = {
+        .store = &f.store, .supporter_call = f.store.call, .nodes = &f.nodes, .timers = &f.timers};
     f.puller = config_puller_new(&po);
     f.o = (struct config_receiver_options){
         .self = SLICE_LIT("gateway@h"), .store = &f.store, .puller = f.puller, .nodes = &f.nodes, .ctx = &f};
