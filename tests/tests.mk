@@ -78,12 +78,15 @@ $(BUILD)/unit/codec/tls/test_tls: LDFLAGS_ALL += -Wl,--wrap=send,--wrap=time
 $(BUILD)/unit/config/test_key_fetch: LDFLAGS_ALL += -Wl,--wrap=http_client_new,--wrap=http_client_set_url,--wrap=http_client_send,--wrap=http_client_free
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/hosted/test_hosted: LDFLAGS_ALL += -Wl,--wrap=app_has_successor
+$(BUILD)/unit/messaging/relay/test_relay_clients: LDFLAGS_ALL += $(foreach f,listen send send_to all_met creation,-Wl,--wrap=gateways_$(f))
 $(BUILD)/unit/ops/rpc/test_rpc_api: LDFLAGS_ALL += -Wl,--wrap=rpc_later_answer
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=watches_change
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/net/test_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/edge/test_edge_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us,--wrap=http_head_parse
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
+$(BUILD)/unit/server/test_parent: LDFLAGS_ALL += -Wl,--wrap=fork,--wrap=kill,--wrap=waitpid,--wrap=server_notify
+$(BUILD)/unit/server/test_holdings: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/server/test_drain: LDFLAGS_ALL += -Wl,--wrap=gateway_calls_to_stay_for
 FAULTY_DISK := -Wl,--wrap=open,--wrap=write,--wrap=fsync,--wrap=close,--wrap=rename
 $(addprefix $(BUILD)/unit/,acme/test_acme_client acme/test_acme_store functions/services/test_snapshot_file): LDFLAGS_ALL += $(FAULTY_DISK)

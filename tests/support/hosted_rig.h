@@ -44,6 +44,7 @@ static struct rig {
     uint64_t tag;
     bool draining;
     bool wants_caller; /* whether new requests ask for their caller */
+    bool certifies;    /* whether they come with a client certificate */
     unsigned resumed;  /* how often the edge was told to resume the requests that wait for a node */
     struct rig_client clients[RIG_CLIENTS];
     struct rig_client session; /* the newest session of the application's own long polling */
@@ -351,7 +352,7 @@ static inline void rig_make_ready(struct dist_link *l)
 static inline void rig_request(unsigned i, enum app_request_kind wish, const char *head_text, struct slice body)
 {
     struct rig_client *c = &rig.clients[i];
-    const struct client_source from = {.text = "127.0.0.1"};
+    const struct client_source from = {.text = "127.0.0.1", .certificate = slice_str(rig.certifies ? "der" : "")};
     const struct socket_config *config;
     struct http_head head;
     bool waits;

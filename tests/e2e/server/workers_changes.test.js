@@ -111,8 +111,12 @@ describe("a change by rpc on one of three workers", () => {
     fs.appendFileSync(gateway.file, `rate_limiter: {api_limits: ${api}}\n`);
     await gateway.json("reload");
     assert.equal(await limits(), thrice(0));
+    // A successor repeats that reload, which must not take a later limit away.
+    const later = "%{key: :device_id, max_requests: 5, window_ms: 1000}";
+    assert.equal(await svc.run(call(NODES[1], "RateLimiter", "add_global_limit", later)), ":ok");
     await replaceAll();
-    assert.equal(await limits(), thrice(0));
+    const keys = onEach("RateLimiter", "get_global_limits", "", "fn all -> Enum.map(all, & &1.key) end");
+    assert.equal(await svc.run(keys), thrice("[:device_id]"));
   });
 
   it("is in the snapshot that a new gateway reads", async () => {

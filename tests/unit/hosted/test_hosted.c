@@ -14,6 +14,7 @@
 #define REPLY(topic, status) "[\"1\",\"1\",\"" topic "\",\"phx_reply\",{\"response\":{},\"status\":\"" status "\"}]"
 #define LOST(topic) "[\"1\",\"1\",\"" topic "\",\"phx_error\",{\"reason\":\"channel_crash\"}]\n"
 
+static const enum app_request_kind doors[] = {APP_WEBSOCKET, APP_POLLING, APP_FORWARD};
 static char keep[] = "keep", by_default[] = "auto";
 static struct dist_link *wire;
 static struct rig_client *const ann = &rig.clients[0], *const bob = &rig.clients[1];
@@ -242,10 +243,11 @@ static void a_client_names_no_address_of_its_own_if_the_application_relies_on_th
     static const char head[] = "GET /socket/websocket HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: forged\r\n"
                                "X-Real-IP: forged\r\nX-Own: kept\r\n\r\n";
     (void)state;
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned k = 0; k < 3 * ARRAY_SIZE(doors); k++) {
+        const unsigned i = k % 3;
         rig.settings.pages = i == 1 ? TOGGLE_ON : TOGGLE_OFF;
         rig.settings.forwarded_headers = i == 2 ? TOGGLE_ON : TOGGLE_OFF;
-        rig_request(i, APP_WEBSOCKET, head, SLICE_NONE);
+        rig_request(k, doors[k / 3], head, SLICE_NONE);
         char *packet = fake_sent(wire);
         assert_non_null(strstr(packet, "kept"));
         assert_int_equal(strstr(packet, "forged") != NULL, i == 0);
@@ -1187,6 +1189,171 @@ static void a_token_names_its_node_unless_it_is_damaged(void **state)
     assert_int_equal(session_token_node(SLICE_LIT("SFMyNTY.g2gDYQFhAmED.signed"), &rig.h->names).len, 0);
 }
 
+#define POLL(rest) "GET /socket/longpoll" rest " HTTP/1.1\r\nHost: h\r\n\r\n"
+
+/* A-073 */
+static void no_door_is_open_without_the_certificate_that_the_endpoint_demands(void **state)
+{
+    (void)state;
+    rig_request(0, APP_FORWARD, POLL(""), SLICE_NONE);
+    open_polling_session();
+    rig_node()->learnt->demands_certificate = true;
+    for (unsigned has_one = 0; has_one < 2; has_one++) {
+        rig.certifies = has_one;
+        (void)sent("");
+        for (unsigned i = 0; i < ARRAY_SIZE(doors); i++)
+            rig_request(2 + i, doors[i], POLL(""), SLICE_NONE);
+        assert_int_equal(status_of_poll("t"), has_one ? 0 : 503);
+        assert_int_equal(sent("request_path"), has_one ? 1 + ARRAY_SIZE(doors) : 0);
+    }
+}
+
+static void open_session_of(const char *item)
+{
+    tell(newest_id(), item);
+    answer_polling("{\"status\":410,\"token\":\"t\"}");
+}
+
+/* H-201, H-202 */
+static void a_polling_client_needs_a_caller_too_and_moves_only_with_the_same(void **state)
+{
+    (void)state;
+    rig.wants_caller = true;
+    rig_request(1, APP_POLLING, POLL(""), SLICE_NONE);
+    open_polling_session();
+    assert_int_equal(bob->status, 500);
+
+    rig_request(0, APP_POLLING, POLL(""), SLICE_NONE);
+    open_session_of("{session,<svc@h:8.0>,nil,#{user_id=>7}}");
+    ann->hosted->serializer = SERIALIZER_V2; /* The real edge knows that from the request. */
+    (void)leave_and_return(newest_id());
+    open_session_of("{session,<svc@h:9.0>,nil,#{user_id=>7}}");
+    assert_int_equal(ann->close_code, 0);
+    (void)leave_and_return(newest_id());
+    open_session_of("{session,<svc@h:10.0>,nil,#{user_id=>70}}");
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+/* A-023: the gateway would otherwise poll somebody else's session as the caller that this one has named. */
+static void a_polling_client_cannot_choose_the_session_that_the_gateway_polls(void **state)
+{
+    (void)state;
+    rig_request(0, APP_POLLING,
+                "GET /socket/longpoll?token=other HTTP/1.1\r\nHost: h\r\nX-Phoenix-Longpoll-Token: forged\r\n\r\n",
+                SLICE_NONE);
+    assert_int_equal(sent("forged"), 0);
+    open_polling_session();
+    assert_int_equal(sent("token=other&token=t\">>"), 1); /* Plug takes the last. */
+}
+
+/* A-023 */
+static void an_ended_session_closes_its_client_when_the_node_says_that_it_stays_or_after_ten_seconds(void **state)
+{
+    (void)state;
+    for (unsigned is_silent = 0; is_silent < 2; is_silent++) {
+        rig_request(0, APP_POLLING, POLL(""), SLICE_NONE);
+        open_polling_session();
+        answer_polling("{\"status\":410}");
+        pass_seconds(is_silent ? 9 : 0, 1000);
+        assert_int_equal(ann->close_code, 0);
+        pass_seconds(2, is_silent ? 1000 : 0);
+        assert_int_equal(ann->close_code, CLOSE_GOING_AWAY);
+    }
+}
+
+/* A-022: its place among a user's connections would stay taken. */
+static void a_session_whose_process_is_unknown_ends_15_seconds_after_its_last_poll(void **state)
+{
+    (void)state;
+    rig_request(0, APP_FORWARD, POLL(""), SLICE_NONE);
+    answer_polling("{\"status\":410,\"token\":\"t\"}");
+    pass_seconds(14, 0);
+    assert_int_equal(status_of_poll("t"), 0);
+    pass_seconds(14, 0);
+    assert_non_null(rig.session.hosted);
+    pass_seconds(2, 0);
+    assert_null(rig.session.hosted);
+}
+
+/* A-022: the other application may be served on another host or port only. */
+static void a_token_does_not_lead_to_the_node_of_another_application(void **state)
+{
+    static struct app other;
+    static struct hosted_path of_other = {.app = &other};
+    (void)state;
+    rig_request(0, APP_FORWARD, POLL(""), SLICE_NONE);
+    open_polling_session();
+    struct hosted_path *own = rig.session.hosted->x.host;
+    other.h = rig.h;
+    rig.session.hosted->x.host = &of_other;
+    const unsigned status = status_of_poll("t");
+    rig.session.hosted->x.host = own;
+    assert_int_equal(status, 503);
+    assert_int_equal(status_of_poll("t"), 0);
+}
+
+/* A-016 */
+static void only_the_collector_of_its_own_node_speaks_to_a_client(void **state)
+{
+    static const struct {
+        bool is_other_link;
+        const char *pid;
+    } senders[] = {{true, "<svc@h:5.0>"}, {false, "<svc@h:6.0>"}, {false, "<svc@h:5.1>"}, {false, "<svc@h:5.0>"}};
+    struct dist_link *other_link = fake_link_up(1, "svc2@h");
+    struct app_node other_node = {.app = rig.h->apps};
+    struct buf items = {0}, batch = {0};
+    (void)state;
+    term_put_list(&items, 1);
+    term_put_tuple(&items, 3);
+    term_put_int(&items, (int64_t)connect_client(0));
+    term_put_atom(&items, "text");
+    term_put_text(&items, "news");
+    term_put_nil(&items);
+    collector_take(&other_node, term_reader(buf_slice(&items)));
+    collector_forget(&other_node);
+    for (size_t i = 0; i < ARRAY_SIZE(senders); i++, buf_fini(&batch)) {
+        term_put_tagged(&batch, "beamgate", 3);
+        put_text(&batch, senders[i].pid);
+        term_put_raw(&batch, buf_slice(&items));
+        process_deliver(rig.processes, senders[i].is_other_link ? other_link : wire, SLICE_NONE, rig_node()->pid,
+                        buf_slice(&batch));
+        expect_heard(ann, i + 1 == ARRAY_SIZE(senders) ? "news\n" : "");
+    }
+    buf_fini(&items);
+}
+
+/* H-5310 */
+static void a_kept_push_waits_for_the_join_of_its_own_topic(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, CROSSED("1"));
+    expect_dropped_at_the_join(JOIN("room:10"), 0);
+    say(ann, REJOIN("{}"));
+    assert_int_equal(sent("crossed"), 1);
+}
+
+/* N-053 */
+static void a_node_that_a_reload_takes_away_keeps_its_clients_and_gets_no_others(void **state)
+{
+    static char name[] = "svc@h2", *others[] = {name};
+    char **const first = rig.settings.nodes;
+    (void)state;
+    const handle_t id = connect_client(0);
+    rig.settings.nodes = others;
+    assert_int_equal(hosted_reload(rig.h, 0), BG_OK);
+    for (unsigned i = 0; i < ARRAY_SIZE(doors); i++)
+        rig_request(1 + i, doors[i], POLL(""), SLICE_NONE);
+    rig_turn(2000000);
+    assert_int_equal(sent("request_path"), 0);
+    say(ann, JOIN("room:1"));
+    assert_int_equal(sent("phx_join"), 1);
+    rig.settings.nodes = first;
+    assert_int_equal(hosted_reload(rig.h, 0), BG_OK);
+    tell_frame(id, SLICE_LIT("news"));
+    expect_heard(ann, "news\n");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 /* P-085 */
@@ -1342,6 +1509,15 @@ int main(void)
         TEST(a_node_that_does_not_tell_the_caller_admits_nobody),
         TEST(a_move_needs_an_equal_caller_in_any_order),
         TEST(a_token_names_its_node_unless_it_is_damaged),
+        TEST(no_door_is_open_without_the_certificate_that_the_endpoint_demands),
+        TEST(a_polling_client_needs_a_caller_too_and_moves_only_with_the_same),
+        TEST(a_polling_client_cannot_choose_the_session_that_the_gateway_polls),
+        TEST(an_ended_session_closes_its_client_when_the_node_says_that_it_stays_or_after_ten_seconds),
+        TEST(a_session_whose_process_is_unknown_ends_15_seconds_after_its_last_poll),
+        TEST(a_token_does_not_lead_to_the_node_of_another_application),
+        TEST(only_the_collector_of_its_own_node_speaks_to_a_client),
+        TEST(a_kept_push_waits_for_the_join_of_its_own_topic),
+        TEST(a_node_that_a_reload_takes_away_keeps_its_clients_and_gets_no_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

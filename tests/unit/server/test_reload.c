@@ -364,6 +364,38 @@ static void rate_limits_are_replaced(void **state)
     end(&r);
 }
 
+/* Returns how many more calls of shop/buy the user may make, up to 100. */
+static unsigned calls_left(const struct running *r, const char *user)
+{
+    const struct rate_subject who = {{SLICE_LIT("shop"), SLICE_LIT("buy")}, slice_str(user), .args = SLICE_LIT("{}")};
+    struct rate_result result;
+    unsigned calls = 0;
+    while (calls < 100 && rate_limiter_check(r->server->limiter, r->server->timers.now_us, &who, &result) == RATE_ALLOWED)
+        calls++;
+    return calls;
+}
+
+#define LIMIT(calls) "key: user_id, window_ms: 60000, max_requests: " #calls
+#define GLOBAL(calls) "global_limits: [{" LIMIT(calls) "}]"
+#define OF_FUNCTION(calls) "api_limits: [{service: shop, request_type: buy, " LIMIT(calls) "}]"
+
+static void a_reload_gives_nobody_a_new_budget_and_ends_the_limits_that_it_removes(void **state)
+{
+    (void)state;
+    struct running r;
+    start(&r, HEAD "rate_limiter: {" GLOBAL(5) "}\n");
+    assert_int_equal(calls_left(&r, "ann"), 5);
+    assert_int_equal(reload(&r, HEAD "rate_limiter: {" GLOBAL(5) ", " OF_FUNCTION(2) "}\n"), BG_OK);
+    assert_int_equal(calls_left(&r, "ann"), 0);
+    assert_int_equal(calls_left(&r, "bob"), 2);
+    assert_int_equal(reload(&r, HEAD "rate_limiter: {" OF_FUNCTION(2) "}\n"), BG_OK);
+    assert_int_equal(calls_left(&r, "ann"), 2);
+    assert_int_equal(calls_left(&r, "bob"), 0);
+    assert_int_equal(reload(&r, HEAD), BG_OK);
+    assert_int_equal(calls_left(&r, "bob"), 100);
+    end(&r);
+}
+
 static void a_server_without_a_file_says_so(void **state)
 {
     (void)state;
@@ -393,6 +425,7 @@ int main(void)
         cmocka_unit_test(a_function_goes_when_its_hook_callback_or_encoder_is_forbidden),
         cmocka_unit_test(rate_limits_are_replaced),
         cmocka_unit_test(a_server_without_a_file_says_so),
+        cmocka_unit_test(a_reload_gives_nobody_a_new_budget_and_ends_the_limits_that_it_removes),
     };
     return cmocka_run_group_tests_name("reload", tests, NULL, NULL);
 }

@@ -235,6 +235,58 @@ static void an_error_under_test_waits_for_a_slow_node(void **state)
     assert_answered("\"code\":\"sold_out\"");
 }
 
+/* Has the function of the newest call fail with that atom, and tells whether its client learns the atom. */
+static bool is_shown(const char *atom)
+{
+    char error[64];
+    const uint32_t first = world.frames;
+    assert_true(strncmp(newest()->function, "Elixir.M", 8) == 0);
+    (void)snprintf(error, sizeof(error), "{:error, :%s}", atom);
+    fake_answer(&world, world.calls - 1, CALL_RETURN, error);
+    assert_int_equal(world.frames, first + 2);
+    return strstr(world.frame[first], atom) != NULL;
+}
+
+/* E-3201 */
+static void an_error_is_shown_only_if_that_very_function_declares_that_very_atom(void **state)
+{
+    static const char *const atoms[] = {"sold_out", "sold", "sold_out_2", "of_arity", "of_name"};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(atoms); i++) {
+        request("1");
+        if (i == 0)
+            say(0, "{\"$errors\":{\"f/2\":[\"of_arity\"],\"f2/1\":[\"of_name\"],\"f/1\":[\"sold_out\"]}}");
+        assert_int_equal(is_shown(atoms[i]), i == 0);
+    }
+}
+
+static void each_module_has_its_own_specs_and_the_loss_of_a_node_takes_only_its_own(void **state)
+{
+    (void)state;
+    request("1");
+    say(0, SPEC(5));
+    gateway_node_down(world.gw, SLICE_LIT("svc@localhos"));
+    request("2");
+    assert_call_args(&world, 2, "[2]");
+    fake_function(&world, "f", N ", mfa: {M2, :f, []}");
+    request("3");
+    assert_call_args(&world, 3, "[:arguments, M2]");
+}
+
+static void an_error_that_new_code_does_not_declare_is_hidden_after_five_seconds(void **state)
+{
+    (void)state;
+    request("1");
+    say(0, "{\"$errors\":{\"f/1\":[\"sold_out\"]}}");
+    pass(5000000 - 1);
+    request("1");
+    assert_int_equal(world.calls, 3);
+    assert_true(is_shown("sold_out"));
+    request("1");
+    say(3, "{\"$errors\":{\"f/1\":[]}}");
+    assert_false(is_shown("sold_out"));
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -251,6 +303,9 @@ int main(void)
         CASE(a_retry_is_checked_on_a_node_that_has_come_meanwhile),
         CASE(a_call_under_test_waits_for_a_slow_node),
         CASE(an_error_under_test_waits_for_a_slow_node),
+        CASE(an_error_is_shown_only_if_that_very_function_declares_that_very_atom),
+        CASE(each_module_has_its_own_specs_and_the_loss_of_a_node_takes_only_its_own),
+        CASE(an_error_that_new_code_does_not_declare_is_hidden_after_five_seconds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

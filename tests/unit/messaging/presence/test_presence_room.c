@@ -4,6 +4,7 @@
  */
 #include "c_src/messaging/presence/presence_internal.h"
 #include "codec/json/json.h"
+#include "codec/term/term_pairs.h"
 #include "base/log.h"
 #include "term_text.h"
 
@@ -17,6 +18,7 @@ struct client {
     unsigned plain;       /* entries that came without what fetch/2 adds */
     unsigned whole;       /* the others */
     uint8_t sees[PEOPLE]; /* metas of each */
+    bool named[PEOPLE];   /* whether any message has had that key, also as a leave */
 };
 
 static struct {
@@ -31,6 +33,7 @@ static struct {
     struct tracker_node nodes[NODES];
     struct client clients[CLIENTS];
     uint64_t there[PEOPLE]; /* the clock of each one's join; 0: he is not there */
+    bool hides_first;       /* whether fetch/2 leaves out the key 0 */
     struct {
         struct slice node;
         struct buf args;
@@ -61,6 +64,7 @@ static void take(struct client *c, struct slice entries, bool joined)
     struct slice key, entry;
     for (json_iter_init(&it, entries); json_iter_next(&it, &key, &entry);) {
         c->sees[strtoul(key.ptr + 1, NULL, 10)] = joined ? (uint8_t)occurrences(entry, "phx_ref") : 0;
+        c->named[strtoul(key.ptr + 1, NULL, 10)] = true;
         c->plain += joined && !occurrences(entry, "user");
         c->whole += joined && occurrences(entry, "user");
     }
@@ -178,12 +182,17 @@ static void answer(enum call_outcome outcome)
         return;
     assert_true(term_skip(&t, &skipped) == BG_OK && term_read_map(&t, &n) == BG_OK);
     assert_in_range(n, 1, 1000);
-    for (term_put_map(&value, n); term_skip(&t, &key) == BG_OK && term_skip(&t, &skipped) == BG_OK;) {
+    struct term_list_mark entries = term_map_open(&value);
+    while (term_skip(&t, &key) == BG_OK && term_skip(&t, &skipped) == BG_OK) {
+        if (w.hides_first && slice_eq(key, SLICE_LIT("m\0\0\0\0010")))
+            continue;
+        entries.count++;
         term_put_raw(&value, key);
         term_put_map(&value, 1);
         term_put_atom(&value, "user");
         term_put_raw(&value, key);
     }
+    term_map_close(&value, &entries);
     w.call.done = NULL;
     done(w.call.owner, 0, outcome, buf_slice(&value));
     buf_fini(&value);
@@ -362,6 +371,43 @@ static void nobody_is_shown_when_the_first_node_fails_at_once(void **state)
     assert_int_equal(c->sees[0], 0);
 }
 
+/* T-006 */
+static void whom_fetch_hides_is_named_neither_after_a_failure_nor_at_the_leave(void **state)
+{
+    (void)state;
+    w.hides_first = true;
+    const struct client *early = enter(0);
+    settle();
+    come_or_go(0);
+    come_or_go(10);
+    settle();
+    const struct client *late = enter(1);
+    turns(9);
+    answer(CALL_TIMEOUT);
+    turns(9);
+    assert_int_equal(late->states, 1);
+    settle();
+    come_or_go(0);
+    settle();
+    assert_true(early->sees[10] && late->sees[10]);
+    assert_false(early->named[0] || late->named[0]);
+}
+
+/* T-006 */
+static void whom_fetch_begins_to_hide_leaves_and_is_not_named_to_the_newcomer(void **state)
+{
+    (void)state;
+    come_or_go(0);
+    const struct client *early = enter(0);
+    settle();
+    assert_true(early->sees[0]);
+    w.hides_first = true;
+    const struct client *late = enter(1);
+    settle();
+    assert_false(early->sees[0]);
+    assert_false(late->named[0]);
+}
+
 static void something_happens(unsigned *seed)
 {
     enum { FEW = 12, TOO_MANY = 10001 };
@@ -415,6 +461,8 @@ int main(void)
         T(nobody_new_is_shown_while_no_node_can_be_asked),
         T(nobody_is_shown_when_the_first_node_fails_at_once),
         T(whatever_happens_all_see_the_same_in_the_end),
+        T(whom_fetch_hides_is_named_neither_after_a_failure_nor_at_the_leave),
+        T(whom_fetch_begins_to_hide_leaves_and_is_not_named_to_the_newcomer),
     };
     return cmocka_run_group_tests_name("presence rooms", tests, NULL, NULL);
 }

@@ -117,12 +117,27 @@ static void what_fetch_adds_is_told(void **state)
     people_fini(&p);
 }
 
+/* T-006 */
+static void an_answer_shows_only_its_own_keys_and_metas(void **state)
+{
+    (void)state;
+    struct people p;
+    people_init(&p);
+    assert_true(presence_take_fetched(p.all, PEOPLE, SLICE_LIT("{\"u\":{},\"u00\":{},\"u10\":{}}")));
+    diff_is(&p, true, "{\"joins\":{},\"leaves\":{}}");
+    diff_is(&p, false, "{\"joins\":{},\"leaves\":{}}");
+    assert_true(presence_take_fetched(p.all, PEOPLE, SLICE_LIT("{\"u1\":{\"metas\":[{\"phx_ref\":\"d\"}]}}")));
+    diff_is(&p, true, "{\"joins\":{\"u1\":{\"metas\":[{\"phx_ref\":\"d\"}]}},\"leaves\":{}}");
+    people_fini(&p);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(those_with_one_key_are_one_entry),
         cmocka_unit_test(what_fetch_returns_replaces_the_metas),
         cmocka_unit_test(what_fetch_adds_is_told),
+        cmocka_unit_test(an_answer_shows_only_its_own_keys_and_metas),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

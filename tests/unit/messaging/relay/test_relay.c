@@ -780,6 +780,27 @@ static void the_applications_group_wins_when_gateways_meet(void **state)
     }
 }
 
+/* the ten minutes count from the removal, however old the record is. */
+static void an_outdated_gateway_brings_back_no_member_or_group_for_ten_minutes(void **state)
+{
+    static const char *const removals[] = {"leave g eve", "delete g"};
+    (void)state;
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(removals); i++) {
+        struct world w;
+        const bool is_forgotten = i % 2;
+        world_init(&w, &(struct relay_options){.strict = false}, GATEWAYS);
+        expect(&w, 0, "create g eve private nil", "ok");
+        report_to(&w, 0, 1);
+        w.timers.now_us += 3600 * UINT64_C(1000000);
+        expect(&w, 0, removals[i / 2], "ok");
+        w.timers.now_us += (599 + is_forgotten) * UINT64_C(1000000);
+        look_all(&w);
+        report_to(&w, 1, 0);
+        expect(&w, 0, "is g eve", is_forgotten ? "active admin" : "none");
+        world_fini(&w, GATEWAYS);
+    }
+}
+
 /* What other nodes send is checked: nothing of it may do harm. */
 static void malformed_records_are_refused(void **state)
 {
@@ -814,6 +835,7 @@ int main(void)
         cmocka_unit_test(members_of_a_restarted_gateway_stay_for_their_time),
         cmocka_unit_test(the_applications_group_wins_when_gateways_meet),
         cmocka_unit_test(malformed_records_are_refused),
+        cmocka_unit_test(an_outdated_gateway_brings_back_no_member_or_group_for_ten_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,95 +6,12 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "cluster/otp/process_state.h"
-#include "edge/channels/phoenix_socket.h"
-#include "messaging/relay/relay_groups.h"
+#include "relay_rig.h"
 #include "thresholds.h"
-
-#define GROUP SLICE_LIT("team")
-#define ADMIN SLICE_LIT("boss")
-#define SECOND_US UINT64_C(1000000)
-
-/* A gateway, in the place of edge.c. */
-struct edge {
-    struct node_identity self;
-    struct timers timers;
-    struct metrics metrics;
-    struct fanout fanout;
-    struct process_table *processes;
-    struct relay_groups *groups;
-    const struct channel_watch *watch;
-};
-
-struct fanout *edge_fanout(struct edge *ed)
-{
-    return &ed->fanout;
-}
-
-void edge_watch_channels(struct edge *ed, const struct channel_watch *w)
-{
-    ed->watch = w;
-}
-
-static const struct session *no_session(void *ctx, handle_t channel)
-{
-    (void)ctx;
-    (void)channel;
-    return NULL;
-}
-
-struct client_ops edge_client_ops(struct edge *ed)
-{
-    return (struct client_ops){.ctx = ed, .session = no_session};
-}
-
-static void put_row(void *owner, handle_t self, struct process_row *row)
-{
-    (void)owner;
-    row->parent = self;
-}
-
-static void on_exit_signal(void *owner, handle_t self, struct slice from_pid, struct slice reason, bool kill)
-{
-    struct edge *ed = owner;
-    (void)from_pid;
-    assert_false(kill);
-    assert_true(term_is_atom(reason, "relay_messages_missed"));
-    ed->watch->ended(ed->watch->ctx, self, false);
-    process_end_atom(ed->processes, self, "shutdown");
-}
-
-static void start(struct edge *ed)
-{
-    static char legacy[] = "legacy";
-    static const struct relay_groups_settings settings = {.trust_mode = legacy, .max_groups = 9, .max_members = 2000};
-    timers_init(&ed->timers, 1);
-    fanout_init(&ed->fanout, &ed->timers, &ed->metrics, NULL, NULL, NULL);
-    ed->processes = process_table_new(&ed->self, NULL, &ed->metrics, 1000);
-    const struct relay_groups_options o = {
-        .settings = &settings,
-        .self = &ed->self,
-        .processes = ed->processes,
-        .timers = &ed->timers,
-        .metrics = &ed->metrics,
-        .edge = ed,
-    };
-    ed->groups = relay_groups_new(&o, NULL);
-    assert_non_null(ed->groups);
-}
-
-static void stop(struct edge *ed)
-{
-    relay_groups_free(ed->groups);
-    fanout_fini(&ed->fanout);
-    process_table_free(ed->processes);
-    timers_fini(&ed->timers);
-}
 
 static handle_t join_as_pending(struct edge *ed, const char *user)
 {
-    static const struct process_ops ops = {.kind = "channel", .row = put_row, .exit = on_exit_signal};
-    const struct relay_process p = {.channel = process_start(ed->processes, &ops, ed)};
+    const struct relay_process p = {.channel = open_channel(ed)};
     assert_int_equal(relay_groups_join(ed->groups, GROUP, slice_str(user), p), RELAY_WAITS);
     return p.channel;
 }
@@ -135,11 +52,6 @@ static void a_member_who_is_pending_again_is_told(void **state)
     assert_null(process_ops(a.processes, demoted));
     stop(&a);
     stop(&b);
-}
-
-static void pass_us(struct edge *ed, uint64_t us)
-{
-    timers_run(&ed->timers, ed->timers.now_us + us, 0);
 }
 
 static void a_crowd_is_told_and_later_given_up_in_several_turns(void **state)
@@ -212,12 +124,86 @@ static void a_lone_worker_s_successors_get_a_copy_of_one_piece_and_of_several(vo
     }
 }
 
+static bool is_member(struct edge *ed, const char *user)
+{
+    const struct relay_group *g = relay_group(relay_groups_rules(ed->groups), GROUP);
+    return g && relay_member(g, slice_str(user));
+}
+
+static void pass_seconds(struct edge *ed, unsigned seconds)
+{
+    for (unsigned i = 0; i < 10 * seconds; i++)
+        pass_us(ed, SECOND_US / 10);
+}
+
+/* */
+static void only_a_member_who_has_missed_messages_stays_accepted_and_for_30_seconds(void **state)
+{
+    static struct edge a = {.self.name = "a@h"};
+    static const char *const users[] = {"left", "missed", "missed later"};
+    handle_t channels[ARRAY_SIZE(users)];
+    (void)state;
+    start(&a);
+    const struct relay_new new = {.type = RELAY_PRIVATE};
+    assert_int_equal(relay_groups_create(a.groups, GROUP, &new, ADMIN, (struct relay_process){0}), RELAY_OK);
+    for (size_t i = 0; i < ARRAY_SIZE(users); i++) {
+        channels[i] = join_as_pending(&a, users[i]);
+        assert_int_equal(relay_accept(relay_groups_rules(a.groups), GROUP, ADMIN, slice_str(users[i])), RELAY_OK);
+    }
+    a.watch->ended(a.watch->ctx, channels[0], false);
+    a.watch->ended(a.watch->ctx, channels[1], true);
+    assert_false(is_member(&a, "left"));
+    pass_seconds(&a, 1);
+    a.watch->ended(a.watch->ctx, channels[2], true);
+    pass_seconds(&a, 28);
+    assert_true(is_member(&a, "missed"));
+    pass_seconds(&a, 1);
+    assert_false(is_member(&a, "missed"));
+    assert_true(is_member(&a, "missed later"));
+    pass_seconds(&a, 1);
+    assert_false(is_member(&a, "missed later"));
+    stop(&a);
+}
+
+/* R-8950 */
+static void a_successor_has_no_removed_member_and_awaits_the_connected_for_30_seconds(void **state)
+{
+    static struct edge worker = {.self.name = "a@h"};
+    const struct relay_new new = {.type = RELAY_PRIVATE};
+    const struct relay_process unbound = {0};
+    struct shared_memory memory;
+    (void)state;
+    assert_int_equal(shared_memory_open(&memory, memfd_create("test", 0), &worker.metrics, NULL), BG_OK);
+    start(&worker);
+    relay_groups_keep_copy(worker.groups, &memory);
+    assert_int_equal(relay_groups_create(worker.groups, GROUP, &new, ADMIN, unbound), RELAY_OK);
+    assert_int_equal(relay_groups_join(worker.groups, GROUP, SLICE_LIT("eve"), unbound), RELAY_WAITS);
+    join_as_pending(&worker, "ann");
+    pass_seconds(&worker, 1);
+    assert_int_equal(relay_leave(relay_groups_rules(worker.groups), GROUP, SLICE_LIT("eve")), RELAY_OK);
+    pass_seconds(&worker, 1);
+    stop(&worker);
+
+    start(&worker);
+    relay_groups_keep_copy(worker.groups, &memory);
+    assert_false(is_member(&worker, "eve"));
+    pass_seconds(&worker, 29);
+    assert_true(is_member(&worker, "ann"));
+    pass_seconds(&worker, 2);
+    assert_false(is_member(&worker, "ann"));
+    assert_true(is_member(&worker, "boss"));
+    stop(&worker);
+    close(memory.fd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_member_who_is_pending_again_is_told),
         cmocka_unit_test(a_crowd_is_told_and_later_given_up_in_several_turns),
         cmocka_unit_test(a_lone_worker_s_successors_get_a_copy_of_one_piece_and_of_several),
+        cmocka_unit_test(only_a_member_who_has_missed_messages_stays_accepted_and_for_30_seconds),
+        cmocka_unit_test(a_successor_has_no_removed_member_and_awaits_the_connected_for_30_seconds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
