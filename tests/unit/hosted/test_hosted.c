@@ -1342,8 +1342,10 @@ static void a_node_that_a_reload_takes_away_keeps_its_clients_and_gets_no_others
     const handle_t id = connect_client(0);
     rig.settings.nodes = others;
     assert_int_equal(hosted_reload(rig.h, 0), BG_OK);
-    for (unsigned i = 0; i < ARRAY_SIZE(doors); i++)
-        rig_request(1 + i, doors[i], POLL(""), SLICE_NONE);
+    for (unsigned i = 0; i < ARRAY_SIZE(doors); i++) {
+        rig_request(1, doors[i], POLL(""), SLICE_NONE);
+        assert_int_equal(bob->status, 503);
+    }
     rig_turn(2000000);
     assert_int_equal(sent("request_path"), 0);
     say(ann, JOIN("room:1"));
@@ -1352,6 +1354,72 @@ static void a_node_that_a_reload_takes_away_keeps_its_clients_and_gets_no_others
     assert_int_equal(hosted_reload(rig.h, 0), BG_OK);
     tell_frame(id, SLICE_LIT("news"));
     expect_heard(ann, "news\n");
+}
+
+/* */
+static void a_page_below_a_socket_is_not_shown_and_opens_no_session(void **state)
+{
+    (void)state;
+    rig_request(0, APP_FORWARD, "GET /socket/page HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
+    open_polling_session();
+    assert_int_equal(ann->status, 404);
+    expect_heard(ann, "");
+    assert_null(rig.session.hosted);
+}
+
+/* H-091 */
+static void the_gateway_does_not_join_a_topic_again_that_the_client_has_left(void **state)
+{
+    (void)state;
+    const handle_t id = connect_to(0, "feed:1");
+    say(ann, "[\"1\",\"2\",\"feed:1\",\"phx_leave\",{}]");
+    tell(id, "leaving");
+    pass_seconds(2, 0);
+    (void)sent("");
+    tell(newest_id(), UPGRADED);
+    assert_int_equal(sent("phx_join"), 0);
+}
+
+static void neither_the_reply_to_an_earlier_join_nor_its_end_counts_for_the_next(void **state)
+{
+    (void)state;
+    const handle_t id = connect_client(0);
+    say(ann, JOIN("room:1"));
+    say(ann, REJOIN("{}"));
+    tell_frame(id, SLICE_LIT(REPLY("room:1", "error")));
+    assert_int_equal(hosted_topics(rig.h), 1);
+    tell_frame(id, SLICE_LIT("[\"3\",\"3\",\"room:1\",\"phx_reply\",{\"status\":\"ok\"}]"));
+    tell_frame(id, SLICE_LIT("[\"1\",\"1\",\"room:1\",\"phx_close\",{}]"));
+    assert_int_equal(hosted_topics(rig.h), 1);
+}
+
+/* its messages may have run, and only the session's node knows the session. The node stands for a second one. */
+static void a_request_with_a_token_is_not_repeated_on_another_node(void **state)
+{
+    (void)state;
+    rig_request(0, APP_FORWARD, POLL(""), SLICE_NONE);
+    open_polling_session();
+    rig_request(0, APP_FORWARD, POLL("?token=t"), SLICE_NONE);
+    exchange_try_another(slots_get(&rig.h->exchanges, newest_id()));
+    assert_int_equal(ann->status, 503);
+    rig_request(0, APP_FORWARD, POLL("?token=unknown"), SLICE_NONE);
+    exchanges_fail(rig_node(), true);
+    assert_int_equal(ann->status, 503);
+}
+
+/* a message that has been sent stays in the buffer while a longer one waits behind it. */
+static void a_polling_client_takes_no_message_along_that_its_node_may_have_got(void **state)
+{
+    (void)state;
+    rig_request(0, APP_POLLING, POLL(""), SLICE_NONE);
+    open_polling_session();
+    say(ann, CROSSED("1"));
+    say(ann, "[\"1\",\"3\",\"room:1\",\"a longer one that waits\",{}]");
+    rig_turn(1);
+    assert_int_equal(sent("crossed"), 1);
+    tell(newest_id(), "leaving");
+    assert_int_equal(ann->hosted->state, CLIENT_NODE_LOST);
+    assert_null(ann->hosted->held);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -1518,6 +1586,11 @@ int main(void)
         TEST(only_the_collector_of_its_own_node_speaks_to_a_client),
         TEST(a_kept_push_waits_for_the_join_of_its_own_topic),
         TEST(a_node_that_a_reload_takes_away_keeps_its_clients_and_gets_no_others),
+        TEST(a_page_below_a_socket_is_not_shown_and_opens_no_session),
+        TEST(the_gateway_does_not_join_a_topic_again_that_the_client_has_left),
+        TEST(neither_the_reply_to_an_earlier_join_nor_its_end_counts_for_the_next),
+        TEST(a_request_with_a_token_is_not_repeated_on_another_node),
+        TEST(a_polling_client_takes_no_message_along_that_its_node_may_have_got),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

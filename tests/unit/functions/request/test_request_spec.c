@@ -287,6 +287,19 @@ static void an_error_that_new_code_does_not_declare_is_hidden_after_five_seconds
     assert_false(is_shown("sold_out"));
 }
 
+/* A refusal would tell the client that nothing has run. */
+static void the_retry_of_a_call_that_may_have_run_is_not_checked_again(void **state)
+{
+    (void)state;
+    fake_function(&world, "f", N ", retry: 2");
+    request("6");
+    say(0, SPEC(9));
+    fake_answer(&world, 1, CALL_TIMEOUT, NULL);
+    gateway_node_down(world.gw, SLICE_LIT("svc@localhost"));
+    pass(1000000);
+    assert_call_args(&world, 2, "[6]");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -306,6 +319,7 @@ int main(void)
         CASE(an_error_is_shown_only_if_that_very_function_declares_that_very_atom),
         CASE(each_module_has_its_own_specs_and_the_loss_of_a_node_takes_only_its_own),
         CASE(an_error_that_new_code_does_not_declare_is_hidden_after_five_seconds),
+        CASE(the_retry_of_a_call_that_may_have_run_is_not_checked_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

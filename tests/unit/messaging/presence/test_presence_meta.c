@@ -108,12 +108,26 @@ static void unknown_placeholders_are_found(void **state)
     assert_int_equal(presence_unknown_placeholder(SLICE_NONE).len, 0);
 }
 
+/* All guests would otherwise be shown under one key. */
+static void a_key_needs_each_of_its_parts(void **state)
+{
+    (void)state;
+    for (unsigned has = 0; has < 4; has++) {
+        const struct presence_member who = {slice_str(has & 1 ? "ann" : ""), slice_str(has & 2 ? "\"phone\"" : ""),
+                                            SLICE_NONE};
+        struct buf key = {0};
+        assert_int_equal(presence_expand(SLICE_LIT("{user_id}/{device_id}"), &who, &key), has == 3);
+        buf_fini(&key);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(placeholders_become_the_members_values),
         cmocka_unit_test(a_value_that_is_too_large_or_deep_is_nil),
         cmocka_unit_test(unknown_placeholders_are_found),
+        cmocka_unit_test(a_key_needs_each_of_its_parts),
     };
     log_set_level(LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);

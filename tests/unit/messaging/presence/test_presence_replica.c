@@ -667,7 +667,8 @@ static void old_answers_are_passed_over(void **state)
     heartbeat(a, NULL, 0);
     join(a, "t", "u2", 2);
     heartbeat(a, b, 0);
-    hand_over(b, a);
+    receive(a, b->name, buf_slice(&b->said[1])); /* b has asked, and then told its own. */
+    assert_true(term_is_atom(element(buf_slice(&a->said[0]), 1), "transfer_ack"));
     hand_over(a, b);
     assert_int_equal(count(b, "t"), 2);
     join(a, "t", "u3", 3);
@@ -705,8 +706,10 @@ static void put(struct buf *b, const char *text)
     text_term(&text, b);
 }
 
+#define OWN_TAG "{{:\"a@h\", 1}, 1}"
+
 /* A heartbeat of a@h with one presence in topic t. */
-static void put_joined(struct buf *b, const char *key, const char *meta)
+static void put_joined(struct buf *b, const char *tag, const char *key, const char *meta)
 {
     term_put_tuple(b, 5);
     put(b, ":pub");
@@ -723,13 +726,48 @@ static void put_joined(struct buf *b, const char *key, const char *meta)
     put(b, "{%{{:\"a@h\", 1} => 0}, %{{:\"a@h\", 1} => 1}}");
     put(b, ":values");
     term_put_map(b, 1);
-    put(b, "{{:\"a@h\", 1}, 1}");
+    put(b, tag);
     term_put_tuple(b, 4);
     term_put_pid(b, &(struct term_pid){SLICE_LIT("a@h"), 1, 0, 1});
     put(b, "\"t\"");
     put(b, key);
     put(b, meta);
     put(b, "{{:\"a@h\", 1}, %{{:\"a@h\", 1} => 1}}");
+}
+
+/* T-050 */
+static void what_a_node_says_of_another_node_or_life_is_passed_over(void **state)
+{
+    static const char *const tags[] = {"{{:\"a@h\", 2}, 1}", "{{:\"a@h2\", 1}, 1}", OWN_TAG};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(tags); i++) {
+        struct node *n = node_new("gw@h", 1);
+        struct buf b = {0};
+        put_joined(&b, tags[i], "\"u\"", "%{phx_ref: \"r\"}");
+        receive(n, "a@h", buf_slice(&b));
+        assert_int_equal(count(n, "t"), strcmp(tags[i], OWN_TAG) == 0);
+        buf_fini(&b);
+        node_free(n);
+    }
+}
+
+/* T-022, T-058 */
+static void a_goodbye_takes_only_those_of_that_node_and_life(void **state)
+{
+    struct node *senders[] = {node_new("a@h", 1), node_new("a@h2", 2), node_new("a@h", 2)};
+    struct node *gateway = node_new("gw@h", 1);
+    struct buf goodbye = {0};
+    (void)state;
+    join(senders[2], "t", "u", 1);
+    heartbeat(senders[2], gateway, 0);
+    for (size_t i = 0; i < ARRAY_SIZE(senders); i++) {
+        presence_replica_goodbye(senders[i]->r, &goodbye);
+        receive(gateway, senders[i]->name, buf_slice(&goodbye));
+        assert_int_equal(count(gateway, "t"), i < 2);
+        node_free(senders[i]);
+    }
+    buf_fini(&goodbye);
+    node_free(gateway);
 }
 
 /* T-003, T-004: and a meta that is no JSON is told by its reference. */
@@ -746,7 +784,7 @@ static void keys_and_metas_are_told_as_json(void **state)
         struct node *n = node_new("gw@h", 1);
         struct buf msg = {0};
         char text[128] = "";
-        put_joined(&msg, cases[i][0], cases[i][1]);
+        put_joined(&msg, OWN_TAG, cases[i][0], cases[i][1]);
         receive(n, "a@h", buf_slice(&msg));
         const struct presence *p = presence_replica_next(n->r, SLICE_LIT("t"), NULL);
         if (p)
@@ -909,6 +947,8 @@ int main(void)
         cmocka_unit_test(nobody_speaks_for_others),
         cmocka_unit_test(keys_and_metas_are_told_as_json),
         cmocka_unit_test(all_agree_in_the_end),
+        cmocka_unit_test(what_a_node_says_of_another_node_or_life_is_passed_over),
+        cmocka_unit_test(a_goodbye_takes_only_those_of_that_node_and_life),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

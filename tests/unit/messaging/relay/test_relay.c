@@ -307,6 +307,7 @@ static void a_lone_gateway_remembers_its_last_message(void **state)
     (void)state;
     world_init(&w, &(struct relay_options){.delete_empty = true}, 1);
     assert_string_equal(run(r, "create g a public", text, sizeof(text)), "ok");
+    w.timers.now_us += 3600 * UINT64_C(1000000); /* The time counts from the group's end. */
     relay_group(r, SLICE_LIT("g"))->sent_us = w.timers.now_us;
     assert_string_equal(run(r, "dies g a", text, sizeof(text)), "ok");
     for (unsigned s = 0; s <= RELAY_FORGET_S; s += 60) {
@@ -744,7 +745,10 @@ static void members_of_a_restarted_gateway_stay_for_their_time(void **state)
         report_to(&w, 0, 2);
         expect(&w, 0, "is g b", restarted ? "active" : "none");
         expect(&w, 2, "join g b", restarted ? "active" : "pending");
-        w.timers.now_us += 20 * UINT64_C(1000000);
+        w.timers.now_us += 19 * UINT64_C(1000000);
+        look_all(&w);
+        expect(&w, 0, "is g a", restarted ? "active admin" : "none");
+        w.timers.now_us += UINT64_C(1000000);
         look_all(&w);
         expect(&w, 0, "is g a", "none");
         expect(&w, 2, "is g a", "none");
@@ -801,6 +805,22 @@ static void an_outdated_gateway_brings_back_no_member_or_group_for_ten_minutes(v
     }
 }
 
+/* a group has two admins if two gateways have created it. */
+static void a_muted_admin_decides_nothing(void **state)
+{
+    struct world w;
+    (void)state;
+    world_init(&w, &(struct relay_options){.strict = true}, GATEWAYS);
+    expect(&w, 0, "create g ann strict_private nil", "ok");
+    expect(&w, 1, "create g eve strict_private nil", "ok");
+    report_to(&w, 1, 0);
+    expect(&w, 0, "mute g ann eve", "ok");
+    expect(&w, 0, "is g eve", "muted admin");
+    expect(&w, 0, "unmute g eve eve", "not_admin");
+    expect(&w, 0, "delete g eve", "not_admin");
+    world_fini(&w, GATEWAYS);
+}
+
 /* What other nodes send is checked: nothing of it may do harm. */
 static void malformed_records_are_refused(void **state)
 {
@@ -836,6 +856,7 @@ int main(void)
         cmocka_unit_test(the_applications_group_wins_when_gateways_meet),
         cmocka_unit_test(malformed_records_are_refused),
         cmocka_unit_test(an_outdated_gateway_brings_back_no_member_or_group_for_ten_minutes),
+        cmocka_unit_test(a_muted_admin_decides_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
