@@ -82,6 +82,7 @@ struct node_pull {
     /* kept over pulls */
     handle_t overdue_version; /* calls that have timed out, and still run on the node */
     handle_t overdue_configs;
+    uint64_t called_us;                    /* when the last call was sent */
     struct export_waiter supporter_waiter; /* for the exports of a supporter that was undefined */
     struct buf version;                    /* term; empty: none stored */
     struct buf names;                      /* for an index: the node's last answer, a list of binaries */
@@ -209,7 +210,7 @@ const char *pull_hint(const struct pulled_service *s);
 /* Asks the node for its version, and for its list unless that version is known. A pull that has to wait stays in
  * PULL_WAITING, and this is called again when its timer fires. */
 void pull_ask(struct node_pull *p);
-/* Forgets the call, if there is one. Its function goes on running on the node. */
+/* Gives up the call, if there is one, which kills its function on the node. */
 void pull_cancel(const struct node_pull *p, handle_t *call);
 /* Is the callback of node_pull.deadline. */
 void pull_on_deadline(struct timer *t);

@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, ctl, eventually, sleep } = require("../harness");
+const { Run, config, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 
 const CODE = `
@@ -318,7 +318,6 @@ describe("calls as the library makes them", () => {
       const pulls = () => svc.run("Agent.get(:stored, & &1) |> Enum.map(&Process.alive?/1)");
       await gw.waitLine(/functions not pulled.*service="hanging".*:timeout.*failures=2/);
       await eventually(async () => (await pulls()) === "[true]", "the first pull runs alone");
-      await ctl(gw, "pull");
       await eventually(async () => (await pulls()) === "[false, true]", "the second one has taken its place");
       await gw.stop();
     });
