@@ -22,6 +22,7 @@ struct rig_client {
     struct hosted_client *hosted;
     handle_t asked; /* set while the client waits for an answer */
     unsigned status, close_code;
+    char moved_id[8]; /* the id that its last move has given it */
     bool deaf;        /* not reading */
     struct buf heard; /* the payloads that it has got, each on a line */
 };
@@ -242,7 +243,7 @@ bool edge_is_draining(const struct edge *ed)
 
 int edge_set_socket_id(struct transport *t, struct slice id)
 {
-    (void)t, (void)id;
+    slice_cstr(id, rig_client_of(t)->moved_id, sizeof(rig_client_of(t)->moved_id));
     return BG_OK;
 }
 

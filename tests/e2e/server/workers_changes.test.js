@@ -129,4 +129,17 @@ describe("a change by rpc on one of three workers", () => {
     await start();
     assert.equal(await svc.run(versions("shop")), thrice('"9"'));
   });
+
+  it("holds for later workers if it is a push whose token a reload has taken away", async () => {
+    await gateway.stop();
+    gateway = await startWorkers(run, 3, { more: "push: {max_services: 9}\n" });
+    await gateway.whole();
+    assert.equal(await svc.run(push(NODES[1], "early", 1)), "{:ok, :accepted}");
+    const text = fs.readFileSync(gateway.file, "utf8");
+    fs.writeFileSync(gateway.file, text.replace("push: {", `$&token: ${"t".repeat(32)}, `));
+    await gateway.json("reload");
+    assert.match(await svc.run(push(NODES[1], "early", 2)), /^\{:error, /);
+    await replaceAll();
+    assert.equal(await svc.run(versions("early")), thrice('"1"'));
+  });
 });

@@ -1422,6 +1422,22 @@ static void a_polling_client_takes_no_message_along_that_its_node_may_have_got(v
     assert_null(ann->hosted->held);
 }
 
+/* H-030: a logout names the id that the new node has given. */
+static void a_move_gives_a_client_the_id_of_its_new_socket_by_either_transport(void **state)
+{
+    (void)state;
+    tell(leave_and_return(connect_client(0)),
+         "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer',id=><<\"ann:2\">>}}");
+    assert_string_equal(ann->moved_id, "ann:2");
+
+    rig_request(1, APP_POLLING, POLL(""), SLICE_NONE);
+    open_session_of("{session,<svc@h:8.0>,<<\"bob:1\">>}");
+    bob->hosted->serializer = SERIALIZER_V2;
+    (void)leave_and_return(newest_id());
+    open_session_of("{session,<svc@h:9.0>,<<\"bob:2\">>}");
+    assert_string_equal(bob->moved_id, "bob:2");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 /* P-085 */
@@ -1591,6 +1607,7 @@ int main(void)
         TEST(neither_the_reply_to_an_earlier_join_nor_its_end_counts_for_the_next),
         TEST(a_request_with_a_token_is_not_repeated_on_another_node),
         TEST(a_polling_client_takes_no_message_along_that_its_node_may_have_got),
+        TEST(a_move_gives_a_client_the_id_of_its_new_socket_by_either_transport),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
