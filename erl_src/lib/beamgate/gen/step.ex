@@ -49,11 +49,26 @@ defmodule Beamgate.Gen.Step do
 
     with {:ok, new} <- step.edit.(old),
          {:ok, new} <- tidy(step.path, old, new),
-         :ok <- File.write(step.path, if(old == stored, do: new, else: String.replace(new, "\n", "\r\n"))) do
+         :ok <- replace(step.path, stored, if(old == stored, do: new, else: String.replace(new, "\n", "\r\n"))) do
       :made
     else
       _ -> :left
     end
+  end
+
+  # The file is not emptied first, so its old text still fits on a full disk. A rename would lose its owner and links.
+  @spec replace(Path.t(), String.t(), String.t()) :: :ok | {:error, term()}
+  defp replace(path, old, new) do
+    with {:error, _} = error <- overwrite(path, new) do
+      overwrite(path, old)
+      error
+    end
+  end
+
+  @spec overwrite(Path.t(), String.t()) :: :ok | {:error, term()}
+  defp overwrite(path, text) do
+    write = fn file -> with :ok <- :file.write(file, text), do: :file.truncate(file) end
+    with {:ok, result} <- File.open(path, [:read, :write, :raw], write), do: result
   end
 
   @spec without_comments(String.t()) :: String.t()
@@ -81,6 +96,11 @@ defmodule Beamgate.Gen.Step do
       elixir?(path) -> Mix.Generator.create_file(path, format(path, text))
       true -> Mix.Generator.create_file(path, text)
     end
+  rescue
+    error in File.Error ->
+      # The next run would keep the part that was written.
+      File.rm(path)
+      reraise error, __STACKTRACE__
   end
 
   @spec elixir?(Path.t()) :: boolean()
