@@ -55,6 +55,34 @@ defmodule FilesTest do
   File.write!("answers", :erlang.term_to_binary([Beamgate.Files.Token.seal("secret", {:download, self()}), taken]))
   """
 
+  # Each file of this Plug is on a full disk. Its conn has the parts of the body, and notes how many were read.
+  @full_disk ~S"""
+  alias Beamgate.Files.Upload
+  defmodule Plug.Crypto, do: def(encrypt(_, _, _, _), do: "receipt")
+  defmodule Plug.Upload, do: def(random_file!(_), do: "/dev/full")
+
+  defmodule Plug.Conn do
+    def get_req_header(_, _), do: []
+    def put_resp_header(conn, _, _), do: conn
+    def send_resp(_, status, _), do: status
+
+    def read_body(%{parts: [part | rest]} = conn, _) do
+      Process.put(:read, Process.get(:read) + 1)
+      {if(rest == [], do: :ok, else: :more), part, %{conn | parts: rest}}
+    end
+  end
+
+  put = fn parts ->
+    Process.put(:read, 0)
+    grant = %{purpose: {nil, "ada", 2}, id: make_ref(), address: nil}
+    conn = %{parts: parts, secret_key_base: ""}
+    stored = try do: Upload.store(conn, grant), rescue: (error in File.Error -> error.reason)
+    {stored, Process.get(:read)}
+  end
+
+  File.write!("answers", :erlang.term_to_binary([put.(["12"]), put.(["1", "2"])]))
+  """
+
   defp answers(script, folder) do
     File.write!("#{folder}/script.exs", script)
     paths = Enum.flat_map([:beamgate, :shop], &["-pa", "#{Mix.Project.build_path()}/lib/#{&1}/ebin"])
@@ -66,6 +94,11 @@ defmodule FilesTest do
 
   test "a URL ends after five minutes, and no function gets a file that was not written", %{tmp_dir: folder} do
     assert [{"secret", [max_age: 300]}, %File.Error{}] = answers(@broken_plug, folder)
+  end
+
+  @tag skip: not File.exists?("/dev/full") && "needs /dev/full"
+  test "a PUT ends without a receipt at the first part that cannot be written", %{tmp_dir: folder} do
+    assert answers(@full_disk, folder) == [enospc: 1, enospc: 1]
   end
 
   test "F-1631: call/4 sends a Plug.Upload through the endpoint", %{tmp_dir: folder} do

@@ -29,6 +29,19 @@ defmodule ScopeCheckTest do
     refute_received {:error, _}
   end
 
+  test "F-5411: a slow check still refuses within its timeout, and no second one starts beside it" do
+    test = self()
+    start(fn -> send(test, {:checks, self()}) && receive(do: (:go -> {:error, :banned})) end, 1)
+    assert_receive {ScopeCheck, due}
+    ScopeCheck.run(%{due | timeout_ms: 600_000})
+    assert_receive {:checks, checker}
+    assert_receive {ScopeCheck, next}
+    ScopeCheck.run(next)
+    refute_receive {:checks, _}, 200
+    send(checker, :go)
+    assert_receive {:error, :banned}
+  end
+
   test "F-5411: the third undecided check in a row interrupts the stream" do
     {test, outcomes} = {self(), start_supervised!({Agent, fn -> ~w(fails fails passes fails fails fails)a end})}
     ScopeCheck.keep(fn -> :passes = Agent.get_and_update(outcomes, &List.pop_at(&1, 0)) end, test)
