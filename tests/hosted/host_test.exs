@@ -32,7 +32,9 @@ defmodule Host.Socket do
 
   channel("room:*", Host.Channel)
 
-  def connect(params, socket, _info), do: {:ok, assign(socket, :user, params["user"])}
+  def connect(params, socket, _info),
+    do: {:ok, assign(socket, user: params["user"], caller: :persistent_term.get(:caller, %{user_id: 1}))}
+
   def id(socket), do: socket.assigns.user
 end
 
@@ -55,6 +57,7 @@ defmodule Host.Raw do
   def handle_in({"clause" <> _, _} = frame, state), do: Keyword.get(frame, state)
   def handle_in({"stop" <> _, _}, state), do: {:stop, :odd, state}
   def handle_in(_frame, state), do: {:ok, state}
+  def handle_control(frame, state), do: handle_in(frame, state)
   def handle_info({:close, detail}, state), do: {:stop, :normal, detail, state}
   def handle_info(function, state) when is_function(function), do: {:push, function.(), state}
   def handle_info(other, state), do: {:push, {:text, "unexpected #{inspect(other)}"}, state}
@@ -243,6 +246,14 @@ defmodule HostTest do
       assert probe(collector) == :ready
     end
 
+    test "finds the demand for a certificate in each listener and form, and only that" do
+      for scheme <- [:http, :https], demands <- [true, false] do
+        tls = [transport_options: %{socket_opts: [verify: :verify_peer, fail_if_no_peer_cert: demands]}]
+        reconfigure(Keyword.put([server: false, http: [], https: []], scheme, tls))
+        assert {:ok, %{client_cert: ^demands}} = :host_one.describe(Host.Endpoint)
+      end
+    end
+
     test "takes `server` from the endpoint's options as a child, and else from Phoenix (N-046)" do
       original = Application.get_env(:host, Host.Endpoint)
       on_exit(fn -> Application.put_all_env(host: [{Host.Endpoint, original}, child: []]) end)
@@ -303,6 +314,16 @@ defmodule HostTest do
       assert item == {:close, 1012, ""}
     end
 
+    test "and a request concern only their own endpoint", %{collector: collector} do
+      open(collector, 1)
+      send(collector, {:probe, Host.Endpoint2})
+      assert_receive answer when answer in [:ready, :not_ready]
+      assert answer == :not_ready
+      send(collector, {:request, 2, Host.Endpoint2, %{}})
+      assert_receive {2, item}
+      assert item == :unavailable
+    end
+
     test "sees a stop before the endpoint's own children do, and then the next start", %{collector: collector} do
       test = self()
 
@@ -344,7 +365,7 @@ defmodule HostTest do
   end
 
   describe "the report of a crash (A-2500)" do
-    for opcode <- [:text, :binary], how <- ["raise", "clause", "stop"] do
+    for opcode <- [:text, :binary, :ping, :pong], how <- ["raise", "clause", "stop"] do
       test "has no #{opcode} frame after a #{how}, not even one that waits", %{collector: collector} do
         pid = open(collector, 1)
         frames = for data <- ["wait", "#{unquote(how)} hunter2", "hunter2"], do: {:beamgate, unquote(opcode), data}
@@ -489,6 +510,41 @@ defmodule HostTest do
       monitor = Process.monitor(pid)
       send(pid, struct(Phoenix.Socket.Broadcast, event: "disconnect"))
       assert_receive {:DOWN, ^monitor, _, _, _}
+    end
+
+    test "reports a caller only if it is asked to, and never a struct (H-201)", %{collector: collector} do
+      on_exit(fn -> :persistent_term.erase(:caller) end)
+      ann = %{user_id: "ann"}
+
+      for {{caller, more, expected}, id} <-
+            Enum.with_index([
+              {ann, %{}, []},
+              {ann, %{wants_caller: true}, [ann]},
+              {Map.put(ann, :__struct__, User), %{wants_caller: true}, [:invalid]},
+              {%{id: "ann"}, %{wants_caller: true}, [:invalid]},
+              {nil, %{wants_caller: true}, [nil]}
+            ]) do
+        :persistent_term.put(:caller, caller)
+        request(collector, id, "/socket/websocket?vsn=2.0.0", more)
+        assert_receive {^id, {:upgraded, _, _, options}}
+        assert Map.values(Map.take(options, [:caller])) == expected
+        request(collector, {:poll, id}, "/socket/poll/1?vsn=2.0.0", more)
+        assert_receive {{:poll, ^id}, session} when elem(session, 0) == :session
+        assert Enum.drop(Tuple.to_list(session), 3) == expected
+      end
+    end
+
+    test "for a part of a file gets only that part", %{collector: collector} do
+      File.write!("digits", "0123456789")
+
+      for {offset, length, part} <- [{2, 3, "234"}, {8, :all, "89"}, {0, 0, ""}] do
+        send_part = fn %{adapter: {adapter, payload}} = conn ->
+          adapter.send_file(payload, 200, [], "digits", offset, length)
+          %{conn | state: :file}
+        end
+
+        assert call_with(collector, offset, send_part) == {:response, 200, [], part}
+      end
     end
 
     test "that fails is logged with its conn, and answered (A-076)", %{collector: collector} do
@@ -637,6 +693,23 @@ defmodule HostTest do
       for id <- 1..50, _ <- 1..2, do: assert_receive(item when elem(item, 0) == id)
       {:messages, messages} = Process.info(self(), :messages)
       assert Enum.sum(for {:batch, size} <- messages, do: size) < 2 * 5001 + 50 * 500
+    end
+
+    test "share a number only if their opcodes and data are equal (A-031)", %{collector: collector} do
+      push(open(collector, 1), text: "a", binary: "a", text: "ab", text: "a", text: "ab", binary: "a")
+      items = for _ <- 1..6, do: assert_receive(item when elem(item, 0) == 1)
+      assert items == [{1, :text, "a"}, {1, :binary, "a"}, {1, :text, "ab"}, {1, 0}, {1, 2}, {1, 1}]
+    end
+
+    test "that the handler takes keep its socket from being idle (A-088)", %{collector: collector} do
+      [young, busy, quiet] = for id <- 1..3, do: open(collector, id)
+      :sys.suspend(busy)
+      Process.sleep(2)
+      for {pid, ms} <- [{young, 600_000}, {busy, 1}, {quiet, 1}], do: send(pid, {:beamgate, :idle, ms})
+      send(busy, {:beamgate, :text, "a"})
+      :sys.resume(busy)
+      assert_receive {3, :idle}
+      refute_receive {_, :idle}, 100
     end
 
     test "keep their order while their numbers are reused (A-031)", %{collector: collector} do

@@ -5,13 +5,20 @@ const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
 const { after, before, it } = require("node:test");
+const yaml = require("js-yaml");
 const { BINARY, Run } = require("../harness");
 const { compileOld, compileStripped } = require("../support/old_gateway");
 
+const GUARDS =
+  "disabled check_permission permission_callback before_execute after_execute result_encoder arg_types mfa".split(" ");
 const SOURCE = `defmodule Shop do
   def config(type, version), do: %PhoenixGenApi.Structs.FunConfig{service: "shop", request_type: type, version: version,
     nodes: {Old.Code, :nodes, []}, choose_node_mode: {:hash, "id"}, mfa: {Old.Code, :where, []}}
   def configs, do: {:ok, [config("get", "1.0.0"), config("read", nil)]}
+end
+defmodule Shop.Audit do
+  def configs(service), do: {:ok, for(type <- ~w(${GUARDS.join(" ")}), version <- ["1.0.0", "2.0.0"],
+    do: %{Shop.config(type, version) | service: service})}
 end
 defmodule Shop.Admin, do: def(off, do: PhoenixGenApi.ConfigDb.disable("shop", "get", nil))
 defmodule Shop.Rooms do
@@ -106,4 +113,92 @@ it("sets `client_functions` for a FunConfig of handle_relay, whose calls would f
   await old.run(`relay = %{Shop.config("say", "1.0.0") | nodes: :local, mfa: {PhoenixGenApi.Relay, :handle_relay, []}}
     PhoenixGenApi.ConfigDb.add(relay)`);
   assert.match((await importOld()).stdout, /handle_relay.*\n *client_functions: \[leave_group\]/);
+});
+
+// Imports while the old gateway's application has these settings.
+async function importWith(application, settings) {
+  await old.run(`:persistent_term.put(:usual, Application.get_all_env(:${application}))
+    Application.put_all_env(${application}: ${settings})`);
+  const restore = `for {key, _} <- ${settings}, do: Application.delete_env(:${application}, key)
+    Application.put_all_env(${application}: :persistent_term.get(:usual))`;
+  return importOld().finally(() => old.run(restore));
+}
+
+it("gives each setting to its own option (N-3512)", async () => {
+  const { stdout } = await importWith("phoenix_gen_api", `[reject_config_downgrades: true, detail_error: false,
+    allow_client_version: false, mfa_allowlist: [{Shop, :get}], worker_pool: [async_pool_size: 11, max_queue_size: 12],
+    argument_handler: [string_max_bytes: 13, list_max_items: 14, map_max_items: 15],
+    relay_limits: %{max_message_bytes: 16, max_recipients: 17},
+    rate_limiter: [enabled: true, fail_open: false,
+      api_limits: [%{service: "shop", request_type: "get", key: "id", max_requests: 18, window_ms: 19}]]]`);
+  const written = yaml.load(stdout);
+  for (const [section, options] of Object.entries({
+    push: { reject_downgrades: true },
+    requests: { detail_error: false, allow_client_version: false, async_limit: 11, async_queue: 12,
+      string_max_bytes: 13, list_max_items: 14, map_max_items: 15 },
+    relay_groups: { max_message_bytes: 16, max_recipients: 17 },
+    rate_limiter: { enabled: true, fail_open: false,
+      api_limits: [{ service: "shop", request_type: "get", key: "args.id", max_requests: 18, window_ms: 19 }] },
+    security: { mfa_allowlist: ["Old.Code:nodes", "Shop.Chat:gateway_join", "Shop:get"] },
+  }))
+    assert.deepEqual(written[section], { ...written[section], ...options });
+});
+
+const originSockets = (checks) =>
+  `[sockets: for({check, i} <- Enum.with_index(${checks}),
+    do: {"/#{i}", Old.AdminSocket, websocket: [check_origin: check, max_frame_size: 2000]})]`;
+const socketsOf = (text) => yaml.load(text).sockets.sort((a, b) => a.path.slice(1) - b.path.slice(1));
+
+it("keeps each form of check_origin, and the limit on frames", async () => {
+  const checks = '[["https://a.test/", "//b.test"], [], :conn, {Shop, :origin, [1]}]';
+  const sockets = socketsOf((await importWith("old", originSockets(checks))).stdout);
+  assert.deepEqual(sockets.map((s) => [s.check_origin ?? s.origins, s.origin_args, s.max_frame_bytes]), [
+    [["https://a.test", "//b.test"], undefined, 2000],
+    [["//shop.example"], undefined, 2000],
+    ["conn", undefined, 2000],
+    ["remote", [1], 2000],
+  ]);
+});
+
+it("writes no argument that has a secret of any source", async () => {
+  const names = ["MY_SECRET", "MY_TOKEN", "MY_KEY", "my_password", "MY_COOKIE", "DATABASE_URL", "MY_URL_PATH"];
+  const values = names.map((_, i) => `value-0${i}`);
+  await old.run(`System.put_env(Enum.zip(~w(${names.join(" ")}), ~w(${values.join(" ")})))
+    Application.put_env(:phoenix_gen_api, :push_token, "short")
+    Application.put_env(:old, :secret_key_base, "key-base")`);
+  const secrets = [...values.slice(0, -1), run.cookie, "key-base"].map((text) => `"has ${text} in it"`);
+  const hidden = [...secrets, '"short"', ':"key-base"'];
+  const args = [...hidden, `"${values.at(-1)}"`, '"shorter"'];
+  const checks = `[${args.map((arg) => `{Shop, :origin, [${arg}]}`)}]`;
+  const written = socketsOf((await importWith("old", originSockets(checks))).stdout).map((s) => s.origin_args);
+  assert.deepEqual(written, [...hidden.map(() => undefined), [values.at(-1)], ["shorter"]]);
+});
+
+it("names a failure without its values", async () => {
+  const failure = await importWith("phoenix_gen_api", '[rate_limiter: [global_limits: "hunter2"]]').catch((e) => e);
+  assert.deepEqual([failure.code, failure.stdout], [1, ""]);
+  assert.match(failure.stderr, /its settings cannot be read "\w+"\n$/);
+});
+
+it("shuts the file for each guard that differs, in its own service and version", async () => {
+  await old.run(`for service <- ["audit", "audit2"], config <- elem(Shop.Audit.configs(service), 1) do
+    changed = Map.put(config, String.to_atom(config.request_type), {Old.Code, :allow, []})
+    PhoenixGenApi.ConfigDb.add(if {service, config.version} == {"audit", "1.0.0"}, do: changed, else: config)
+  end`);
+  const { stderr } = await importWith("phoenix_gen_api", `[gen_api: [service_configs: for(name <- ["audit", "audit2"],
+    do: %{service: name, nodes: [node()], module: Shop.Audit, function: :configs, args: [name]})]]`);
+  const [shut, ...others] = stderr.match(/.*has another (?!connect).*/g);
+  const expected = GUARDS.map((guard) => `"${guard}" of the service "audit" has another ${guard} on`);
+  assert.deepEqual([shut.match(/"\w+" of the service.*? on\b/g), others], [expected.sort(), []]);
+  assert.match(shut, /refused until you remove/);
+});
+
+it("proves nothing of a channel by a file that is not the code that runs", async () => {
+  const channel = async () => socketsOf((await importWith("old", originSockets("[true]"))).stdout)[0].channels[0];
+  assert.equal((await channel()).remove_this_line_when_done, undefined);
+  await old.run(`defmodule Old.AdminChannel do
+    def join(_topic, _payload, socket), do: {:ok, socket}
+    def handle_in(_event, _payload, socket), do: {:stop, :denied, socket}
+  end; :ok`);
+  assert.equal((await channel()).remove_this_line_when_done, true);
 });
