@@ -191,6 +191,7 @@ describe("a node in DNS that refuses the gateway", () => {
     const said = `at ${pod.address}:\\d+ refuses the gateway \\(${reason}`;
     assert.match((await finding(gateway, "refusing_node")).text, new RegExp(said));
     assert.match((await finding(gateway, "pattern")).text, new RegExp(`likely cause: the node ${said}`));
+    assert.doesNotMatch((await gateway.get("/ready")).body, /likely cause/, "the public learns no address (N-054)");
     const row = (await rowsOf(gateway, "nodes")).find((r) => r.node.startsWith(pod.address));
     assert.match(row.reason, new RegExp(`^refuses the gateway: ${reason}`));
     assert.equal(linesOf(gateway, /level=warning.*discovery.dns refuses the gateway/).length, 1);

@@ -85,6 +85,16 @@ describe("a cluster over TLS", () => {
     await gateway.waitLine(/handshake failed.*certificate of the peer: /, 5000, from);
   });
 
+  it("does not dial a node whose certificate names another host (N-042)", async () => {
+    const pair = certs.leaf("misnamed", ca, { names: "DNS:127.0.0.10,IP:127.0.0.10" });
+    const node = await run.beam("misnamed", { flags: flags("misnamed", pair) });
+    const text = config().replace("node:\n", `node:\n  tls_certificate: ${ours.crt}\n  tls_key: ${ours.key}\n  tls_ca: ${ca.crt}\n`);
+    const strict = await run.gateway(text.replaceAll("svc@", "misnamed@"), { name: "strict", wait: false });
+    assert.match(await strict.waitLine(/(link up|cannot connect).*misnamed@/), /mismatch/);
+    assert.equal(await node.run("Node.list(:connected)"), "[]");
+    await strict.stop();
+  });
+
   it("refuses a node without TLS", async () => {
     const from = gateway.lines.length;
     const node = await run.beam("plain");

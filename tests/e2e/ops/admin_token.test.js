@@ -37,8 +37,22 @@ it("only the probes need no token", async () => {
   for (const page of [...PAGES, "/s/longpoll?user=ann", "/health/../metrics", "/healthy", "/ready.json"])
     for (const wrong of WRONG) assert.equal(await statusOf(adminPort, page, wrong), 401, `${page} with ${wrong}`);
 
-  const open = (authorization) =>
-    Conn.open({ port: adminPort }, "user=ann&vsn=2.0.0", { path: "/s/websocket", headers: headersOf(authorization) });
-  for (const right of RIGHT) await (await open(right)).close();
-  for (const wrong of WRONG) await assert.rejects(open(wrong), { status: 401 });
+  assert.equal((await httpGet(adminPort, "/metrics", { method: "POST", body: "a body" })).status, 401);
+  for (const page of ["/nothing", "/nothing/websocket"]) assert.equal(await statusOf(adminPort, page), 401, page);
+  const metrics = async () => (await httpGet(adminPort, "/metrics", { headers: headersOf(RIGHT[0]) })).body;
+  const refusals = async () => Number(/^beamgate_admin_refused_total (\d+)/m.exec(await metrics())[1]);
+  assert.ok(!(await metrics()).includes(TOKEN));
+
+  const open = (headers, origin) =>
+    Conn.open({ port: adminPort }, "user=ann&vsn=2.0.0", { path: "/s/websocket", headers, origin });
+  const earlier = await refusals();
+  for (const right of RIGHT) await (await open(headersOf(right))).close();
+  for (const wrong of WRONG) await assert.rejects(open(headersOf(wrong)), { status: 401 });
+  assert.equal(await refusals(), earlier + WRONG.length);
+
+  // A browser adds the token by itself, also for another site's page. It has none for a name that was bound anew.
+  await (await open(headersOf(RIGHT[1]), `http://127.0.0.1:${adminPort}`)).close();
+  await assert.rejects(open(headersOf(RIGHT[1]), "http://evil.example"), { status: 403 });
+  const host = `other.example:${adminPort}`;
+  await assert.rejects(open({ host }, `http://${host}`), { status: 401 });
 });

@@ -81,41 +81,12 @@ before(async () => {
   await startPrometheus();
   await eventually(async () => (await get("/metrics", bearer)).body.includes('service_functions{service="user_service"}'), "pulled");
   work = keepWorking();
+  await eventually(async () => (await scrape()).body.includes("request_duration_seconds_count{"), "a call has ended");
 });
 after(async () => {
   working = false;
   await work;
   await run?.stop();
-});
-
-describe("the port for operators", () => {
-  it("shows strangers the probes and nothing else", async () => {
-    for (const page of ["/health", "/ready"]) assert.equal((await get(page)).status, 200, page);
-    for (const page of ["/metrics", "/", "/functions.json", "/nothing"]) assert.equal((await get(page)).status, 401, page);
-    assert.equal((await get("/metrics", { authorization: "Bearer open sesam" })).status, 401);
-    assert.equal((await get("/metrics", { authorization: "Basic !" })).status, 401);
-    assert.match((await scrape()).body, /\nbeamgate_admin_refused_total 6\n/);
-  });
-
-  it("has the console, which may use the sockets there; the port for clients has neither", async () => {
-    const basic = { authorization: `Basic ${Buffer.from(`me:${TOKEN}`).toString("base64")}` };
-    assert.match((await get("/", basic)).body, /beamgate console/);
-    assert.equal((await gateway.get("/")).status, 404);
-    assert.equal((await gateway.get("/metrics")).status, 404);
-    const conn = await Conn.open({ port: admin }, undefined, { origin: `http://127.0.0.1:${admin}`, headers: basic });
-    await (await conn.join()).close();
-    const foreign = { origin: "http://evil.example", headers: basic };
-    await assert.rejects(Conn.open({ port: admin }, undefined, foreign), { status: 403 });
-  });
-
-  it("opens no socket without the token, and tells of none", async () => {
-    const rebound = { origin: `http://other.example:${admin}`, headers: { host: `other.example:${admin}` } };
-    for (const options of [{}, rebound, { headers: { authorization: "Bearer wrong" } }])
-      await assert.rejects(Conn.open({ port: admin }, undefined, options), { status: 401 });
-    for (const page of ["/socket/websocket", "/socket/longpoll?user_id=a", "/nothing/websocket"])
-      assert.equal((await get(page)).status, 401, page);
-    assert.equal((await httpGet(admin, "/metrics", { method: "POST", body: "a body" })).status, 401);
-  });
 });
 
 describe("/metrics", () => {

@@ -132,6 +132,27 @@ it("clients that do not read share one copy of a large asset, and get all of it 
   assert.equal(await asked(name), 1);
 });
 
+it("a successful DELETE ends an answer at once, and the log says why another is not kept", async () => {
+  const name = `upload-${DIGEST}.js`;
+  for (const node of nodes) await offer(node, name);
+  await get(cached, name);
+  await get(cached, name, { method: "DELETE" });
+  for (const node of nodes) await node.run(`Pages.Routes.withdraw("${name}")`);
+  assert.equal((await get(cached, name)).status, 404);
+  for (const node of nodes) await offer(node, name);
+  await get(cached, name, { headers: { "X-Mine": "immutable" } });
+  await cached.waitLine(/an asset is not cached.* header="X-Mine"/);
+});
+
+it("a kept answer ends when its route begins to refuse", async () => {
+  const name = "guarded.js";
+  for (const node of nodes) await offer(node, name);
+  await eventually(async () => "age" in (await get(cached, name)).headers, "it is kept");
+  for (const node of nodes) await offer(node, name, "", "401");
+  await eventually(async () => (await get(cached, name)).status === 401, "it is refused");
+  assert.equal((await get(cached, name)).status, 401);
+});
+
 it("an answer that breaks off is not kept", async () => {
   for (const node of nodes) await offer(node, "broken.js", IMMUTABLE, ":broken");
   for (let i = 0; i < 2; i++) await assert.rejects(get(cached, "broken.js"), /aborted/);

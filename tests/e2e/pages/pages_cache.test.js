@@ -122,18 +122,6 @@ it("a crowd that waits for one check goes on in several turns", async (t) => {
   if (TIMED) assert.equal(await asked(node, "turns.js"), 2, "one miss and one check");
 });
 
-it("a successful DELETE ends an answer at once, and the log says why another is not kept", async () => {
-  const [gateway, name] = [await start([nodes[0]]), digested("upload")];
-  await offer([nodes[0]], name, `"a passport"`);
-  await get(gateway, name);
-  await get(gateway, name, { method: "DELETE" });
-  await withdraw([nodes[0]], name);
-  assert.equal((await get(gateway, name)).status, 404);
-  await offer([nodes[0]], name, `"a passport"`);
-  await get(gateway, name, { headers: { "X-Mine": "immutable" } });
-  await gateway.waitLine(/an asset is not cached.* header="X-Mine"/);
-});
-
 it("a catch-all route of the next version replaces no digested file, but a guard ends one", async (t) => {
   const [old, next] = nodes;
   const answers = { index: `"<html>"`, login: "302", guard: "401" };

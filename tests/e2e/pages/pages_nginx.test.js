@@ -1,5 +1,4 @@
 // What an application had from nginx: a sub-path (U-2403) and forwarding headers (U-2404), for pages and sockets.
-// @needs nginx
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
