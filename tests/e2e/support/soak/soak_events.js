@@ -270,9 +270,8 @@ const FREQUENT = {
     !world.isDeploying && disconnect(world.nodes.app1, r.pick(world.gateways)),
   "a runner is killed": async ({ nodes, ledger }, r) => {
     const node = r.pick([nodes.s1, nodes.s2]);
-    const killed = await node.run(`for pid <- ${runnersOf("")}, do: Process.exit(pid, :kill)`);
-    ledger.runnerKills.set(node.name, Date.now());
-    return killed !== "[]";
+    const kill = () => node.run(`for pid <- ${runnersOf("")}, do: Process.exit(pid, :kill)`);
+    return (await ledger.killRunners(node.name, kill)) !== "[]";
   },
   "a node hangs while calls time out": (world, r) =>
     visit(world, r, r.pick(world.gateways), {}, async (client) => {

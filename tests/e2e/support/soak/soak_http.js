@@ -20,7 +20,8 @@ const agent = new http.Agent({ keepAlive: true, timeout: 10000 });
 // An error of the connection is the `cause` of the one that this throws.
 function post(gateway, path, q, body, headers, signal) {
   const url = `http://127.0.0.1:${gateway.port}${path}?user_id=${q.client.user}`;
-  const options = { method: "POST", headers: { "content-type": "application/json", ...headers }, agent, signal };
+  const usual = { "content-type": "application/json", "x-request-id": `q${q.number}-` };
+  const options = { method: "POST", headers: { ...usual, ...headers }, agent, signal };
   const answer = new Promise((resolve, reject) => {
     const began = performance.now();
     let wasIdle = false, sent;

@@ -21,6 +21,20 @@ const cutsOffAnswers = (close) => close.code === 1008 && close.reason !== "token
 const NODES_OF = { steady: [], deployed: ["deployed"], single: ["single"], pushed: ["s1"], soak: ["s1", "s2", "s3"] };
 // A gateway goes on sending to a runner until it has heard of its end, which it does not log.
 const UNHEARD_MS = patience(10000);
+// The shortest timeout of an acknowledged call. After it, a call that has ended may still wait on its node.
+const TIMEOUT_MS = 5000;
+
+// Returns where the log has each node's broken links, and the end of each call. Ends are there only with log.access.
+function readLog(lines) {
+  const [linkDowns, ends] = [[], new Map()];
+  for (const [at, line] of lines.entries()) {
+    const [, node] = /"link down" node="(\w+)@/.exec(line) ?? [];
+    const [, number, ms] = /msg="request" .* request_id="?q(\d+)-.* duration_ms=(\d+)/.exec(line) ?? [];
+    if (node) linkDowns.push({ node, at });
+    if (number) ends.set(Number(number), Number(ms) < TIMEOUT_MS ? at : Infinity);
+  }
+  return { linkDowns, ends };
+}
 
 class Ledger {
   gateways = []; // those that know each other
@@ -29,7 +43,7 @@ class Ledger {
   clients = 0;
   kills = 0; // of workers
   killing = false; // A worker has been killed, and its successor is not ready yet.
-  runnerKills = new Map(); // when the runners of each node were last killed
+  runnerKills = [];
 
   constructor(dir) {
     this.file = path.join(dir, "ran");
@@ -40,6 +54,14 @@ class Ledger {
   watchKills() {
     const { kills, killing } = this;
     return () => killing || this.kills !== kills;
+  }
+
+  // Notes that `kill` ends the runners of that node, and returns its result.
+  async killRunners(node, kill) {
+    const linesBefore = new Map(this.gateways.map((gateway) => [gateway, gateway.lines.length]));
+    const result = await kill();
+    this.runnerKills.push({ node, linesBefore, heardAt: Date.now() + UNHEARD_MS });
+    return result;
   }
 
   // Returns the record of a new call. `given` may fix its service and arguments.
@@ -84,11 +106,14 @@ class Ledger {
   // Returns the calls that the gateway has acknowledged, that have not run, and whose clients were not told (E-216).
   lostCalls(gateway) {
     const runs = this.runs();
-    const lastLinkDown = new Map(gateway.lines.map((line, i) => [/"link down" node="(\w+)@/.exec(line)?.[1], i]));
-    const hasBroken = (q, node) =>
-      lastLinkDown.get(node) >= q.linesBefore || this.runnerKills.get(node) + UNHEARD_MS > q.beganAt;
+    const { linkDowns, ends } = readLog(gateway.lines);
+    const hasBroken = (q, node) => {
+      const end = ends.get(q.number) ?? Infinity;
+      const meetsCall = (kill) => kill.heardAt > q.beganAt && kill.linesBefore.get(gateway) <= end;
+      const hasLostLink = linkDowns.some((down) => down.node === node && down.at >= q.linesBefore && down.at < end);
+      return hasLostLink || this.runnerKills.some((kill) => kill.node === node && meetsCall(kill));
+    };
     const isOwed = (q) => {
-      // Nobody sees the end of a call that has neither run nor failed, so any later break may have met it.
       const mayDieWithLink = !q.findsNoLink && NODES_OF[q.service].some((node) => hasBroken(q, node));
       const mayDieWithWorker = gateway.hasWorkers && q.wasKilled();
       // Its client may have left just before it could read the refusal.
