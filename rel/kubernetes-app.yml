@@ -10,6 +10,8 @@ spec:
       # The default grace period of 30 s suffices: 7 s for calls and channels, 15 s for pages, and its own shutdown.
       containers:
         - name: myapp
+          env:
+            - {name: BEAMGATE_DISABLE, value: "1"} # so that bin/server starts no gateway of its own
           # Without a probe, a pod is ready while it still boots. compose.yml has a command for a service with no port.
           readinessProbe:
             tcpSocket: {port: 4000}

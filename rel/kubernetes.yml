@@ -59,6 +59,15 @@ spec:
             - --trusted-proxy=10.0.0.0/8
             - --admin-address=$(POD_IP)
             - --admin-port=9568
+          # If `mix beamgate.install` has set your release up, the gateway needs a file for your sockets and services:
+          # args: [/etc/beamgate/beamgate.yml]
+          # Copy rel/beamgate.yml to gateway.yml. There, replace ${BEAMGATE_NODE} with myapp*@*, and `listen` with:
+          #   node: {name: "beamgate@${POD_IP}", cookie: "${RELEASE_COOKIE}"}
+          #   discovery: {dns: ["${DNS_CLUSTER_QUERY}"], prefer_listed: true}
+          #   listen: {address: "${POD_IP}", port: 4001, trusted_proxies: [10.0.0.0/8]}
+          #   admin: {address: "${POD_IP}", port: 9568}
+          #   applications: [{nodes: ["myapp*@*"], endpoint: MyappWeb.Endpoint, pages: true, asset_cache: true}]
+          # Then run: kubectl create configmap beamgate --from-file=beamgate.yml=gateway.yml
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -89,9 +98,12 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: run, mountPath: /run/beamgate}
+            - {name: config, mountPath: /etc/beamgate}
       volumes:
         - name: run
           emptyDir: {medium: Memory}
+        - name: config
+          configMap: {name: beamgate, optional: true}
 ---
 apiVersion: v1
 kind: Service
