@@ -1,17 +1,23 @@
 // Runs each way to start that the manual and rel/ show, on a project with the installer's lines and on its release.
 // Each must serve a page and a call, and run every call that it has acknowledged during the boot (E-9510).
-// The commands come from those files. `--https` is left out, since it needs ports 80 and 443 and an authority.
+// The commands are in start_commands.js, and the separate gateways in start_gateways.js.
 "use strict";
 const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, describe, it } = require("node:test");
+const tls = require("node:tls");
+const yaml = require("js-yaml");
+const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const { Run, eventually, freePort, httpGet } = require("../harness");
 const { growProject } = require("./grown");
-const { jwt, post } = require("./http_client");
-const { fill, output, read, start, userPages, write } = require("./manual");
+const { bearer, jwt, post } = require("./http_client");
+const { block, fill, output, start, write } = require("./manual");
 const { QUICK } = require("./run_rig");
+const { NODES, OWN_GATEWAY, OWN_HTTPS } = require("./start_commands");
+const { startGateways } = require("./start_gateways");
 
 const LONG_MS = 600000;
 const UNREAD = /the release's configuration is not read/;
@@ -33,32 +39,24 @@ end
 `;
 
 const textOf = (file) => fs.readFileSync(file, "utf8");
-const example = (name) => read(`../rel/${name}`);
 
-// Returns the command, after checking that the page shows it as code.
-function shown(page, command) {
-  const text = read(page);
-  assert.ok([`${command}\n`, `\`${command}\``].some((form) => text.includes(form)), `${page} does not show ${command}`);
-  return command;
+// A door says how clients reach a gateway. These are the values for the project's own file.
+const DOOR = { socket: "/calls", query: `token=${jwt("ann")}`, token: jwt("ann"), api: "/rpc", hasPages: true };
+
+// Sends a request on a channel, and resolves with the event and the payload of the first answer.
+async function callByChannel(door, service, type, args) {
+  const conn = await Conn.open(door, `${door.query}&vsn=2.0.0`, { path: `${door.socket}/websocket` });
+  await conn.join();
+  const request = { service, request_type: type, request_id: randomUUID(), args };
+  conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+  const [, , , event, payload] = await conn.recvJson(60000, "the first answer");
+  await conn.close();
+  return { event, payload };
 }
 
-// Returns the manual's commands with `run`, and those that the examples give for the installer's release.
-function runCommands() {
-  const manual = ["../README.md", ...userPages()].map(read).join("\n");
-  const lines = [...manual.matchAll(/(?:^ {4}|`)((?:\w+=\S+ )*(?:mix |\/app\/bin\/)?beamgate run .*?-- [^`\n]+)/gm)];
-  const all = [
-    ...lines.map((match) => match[1]).filter((line) => !/--check|--https|COMMAND/.test(line)),
-    JSON.parse(/^CMD (.*)/m.exec(read("phoenix.md"))[1]).join(" "),
-  ];
-  assert.ok(all.length >= 9, all.join("\n"));
-  // applications.md says that each needs the file.
-  const file = (line) => (line.includes("bin/server") ? "/app/beamgate.yml" : "rel/beamgate.yml");
-  const withFile = (line) => (line.includes("--config") ? line : line.replace(" run ", `$&--config ${file(line)} `));
-  return [
-    ...new Set(all.map(withFile)),
-    /^# app = "(.*)"/m.exec(example("fly.toml"))[1],
-    /^ *# command: \[(.*)\]/m.exec(example("compose.yml"))[1].replaceAll(",", ""),
-  ];
+function askByHttp({ port, ca, token }, method, route, body = "") {
+  const byTls = ca && { agent: undefined, createConnection: () => tls.connect({ port, ca, host: "127.0.0.1" }) };
+  return post({ port }, route, body, bearer(token), { method, ...byTls });
 }
 
 class Project {
@@ -66,6 +64,10 @@ class Project {
 
   async build(umbrella) {
     this.run = await Run.start();
+    this.isUmbrella = umbrella;
+    const certs = new Certs(this.run);
+    this.authority = certs.authority();
+    this.leaf = certs.leaf("site", this.authority, { names: "DNS:example.com,IP:127.0.0.1" });
     this.dir = path.join(this.run.dir, "grown");
     this.web = umbrella ? `${this.dir}/apps/grown_web` : this.dir;
     this.release = `${this.dir}/_build/all/rel/grown`;
@@ -80,6 +82,8 @@ class Project {
     };
     growProject(this.dir, { size: 1, umbrella });
     write(this.web, "lib/notes.ex", NOTES);
+    const supporter = block("services.md", "elixir", "defmodule MyApp.Supporter");
+    write(this.web, "lib/supporter.ex", fill(supporter, { "%FunConfig{": "%{__struct__: FunConfig," }));
     const application = `${this.web}/lib/grown_web/application.ex`;
     fs.writeFileSync(application, fill(textOf(application), { "StandIn.PubSub": "GrownWeb.Notes.boot()\n$&" }));
     if (umbrella) write(this.dir, "apps/grown/test/test_helper.exs", "ExUnit.start()");
@@ -95,7 +99,7 @@ class Project {
       .replace(/_build\/prod\/rel\/my_?app\/|\/app\//g, `${this.release}/`)
       .replace(/\b(my_?app|my_service|app)(?=[@* ])/g, "grown")
       .replaceAll("MyappWeb", "GrownWeb")
-      .replace(/10\.0\.0\.\d|\$POD_IP/g, "127.0.0.1");
+      .replace(/10\.0\.0\.[1-9]|\$POD_IP/g, "127.0.0.1");
   }
 
   start(line, { env = {}, cwd = /[ ']bin\/server|^bin\//.test(line) ? this.release : this.dir } = {}) {
@@ -105,7 +109,7 @@ class Project {
 
   // Resolves when the application is in the middle of its boot. A command that names no server gets `server: true`.
   async boot(line, { cwd, port }) {
-    const env = { PORT: `${port}`, ...(/mix( test)?$/.test(line) && { PHX_SERVER: "true" }) };
+    const env = { PORT: `${port}`, ...(/(mix|mix test| start)$/.test(line) && { PHX_SERVER: "true" }) };
     fs.rmSync(this.env.GATE, { force: true });
     this.server = this.start(line, { cwd, env });
     await this.server.waitLine(/the boot waits/, LONG_MS);
@@ -116,31 +120,30 @@ class Project {
   }
 
   // Resolves with the note's number if the gateway has acknowledged the call. Only a channel does so without a node.
-  async addNote(port) {
+  async addNote(door) {
     const number = ++this.#count;
-    const conn = await Conn.open({ port }, `token=${jwt("ann")}&vsn=2.0.0`, { path: "/calls/websocket" });
-    await conn.join();
-    const request = { service: "notes", request_type: "add", request_id: `${number}`, args: { number } };
-    conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
-    const [, , , event, payload] = await conn.recvJson(60000, "the acknowledgement");
+    const { event, payload } = await callByChannel(door, "notes", "add", { number });
     assert.deepEqual([event, payload.status], ["phx_reply", "ok"], JSON.stringify(payload));
-    await conn.close();
     return number;
   }
 
-  eventually(probe, what) {
-    return eventually(probe, what).catch((error) => assert.fail(`${error.message}\n${this.server.log()}`));
+  eventually(probe, what, { gateway } = {}) {
+    const logs = () => `${this.server.log()}\n${gateway?.log() ?? ""}`;
+    return eventually(probe, what).catch((error) => assert.fail(`${error.message}\n${logs()}`));
   }
 
-  async hasRun(number) {
+  async hasRun(number, door) {
     const notes = () => textOf(this.env.NOTES).split("\n");
-    await this.eventually(() => notes().includes(`${number}`), "the acknowledged call has run");
+    await this.eventually(() => notes().includes(`${number}`), "the acknowledged call has run", door);
   }
 
-  async serves(port) {
-    const call = () => post({ port }, "/rpc/s0/get", { id: 7 });
-    await this.eventually(async () => (await call()).json.id === 7, "a call is answered");
-    await this.eventually(async () => (await httpGet(port, "/")).body === "a page", "a page is served");
+  async serves(door) {
+    const user = async () => (await callByChannel(door, "users", "get_user", { id: "1" })).payload.result.name;
+    const record = async () => (await askByHttp(door, "POST", `${door.api}/s0/get`, { id: 7 })).json.id;
+    const page = async () => (await askByHttp(door, "GET", "/")).text;
+    if (door.hasUsers) await this.eventually(async () => (await user()) === "Ada", "the supporter is served", door);
+    if (door.api) await this.eventually(async () => (await record()) === 7, "a call is answered", door);
+    if (door.hasPages) await this.eventually(async () => (await page()) === "a page", "a page is served", door);
   }
 
   async stopServer() {
@@ -151,29 +154,40 @@ class Project {
 
 function describeOwnGateway(project, umbrella) {
   // The first call is made in the middle of the boot, and again until the gateway acknowledges it.
-  async function starts(line, cwd) {
-    const port = await freePort();
+  async function starts(line, { cwd, ...given } = {}) {
+    const door = { ...DOOR, hasUsers: line.includes("--service"), port: await freePort(), ...given };
     // Two tests that found the console's usual port free at once would both try to take it.
-    const admin = /^(iex -S )?mix (phx.server|beamgate.dev)$/.test(line) ? ` --admin-port ${await freePort()}` : "";
-    const flags = line === "mix beamgate.dev" ? ` --port ${port}${admin}` : admin;
-    await project.boot(line + flags, { cwd, port });
-    const early = await project.addNote(port).catch(() => null);
+    const admin = /^(iex -S )?mix (phx.server|beamgate.dev)/.test(line) ? ` --admin-port ${await freePort()}` : "";
+    const flags = line.includes("mix beamgate.dev") ? ` --port ${door.port}${admin}` : admin;
+    await project.boot(line + flags, { cwd, port: door.ca ? await freePort() : door.port });
+    const early = await project.addNote(door).catch(() => null);
     project.endBoot();
-    await project.hasRun(early ?? (await project.eventually(() => project.addNote(port), "a call is acknowledged")));
-    await project.serves(port);
+    await project.hasRun(early ?? (await project.eventually(() => project.addNote(door), "a call is acknowledged")));
+    await project.serves(door);
     assert.doesNotMatch(project.server.lines.join("\n"), UNREAD);
+  }
+
+  // The release's file moves ports 443 and 80, and names an authority that is down. A certificate is stored already.
+  async function startsWithHttps(t, { line, acme }) {
+    const [port, plainPort, closedPort] = [await freePort(), await freePort(), await freePort()];
+    const [file, plain] = [`${project.release}/beamgate.yml`, textOf(`${project.release}/beamgate.yml`)];
+    const folder = `${project.run.dir}/acme`;
+    write(folder, "earlier/certificate.pem", textOf(project.leaf.crt) + textOf(project.leaf.key));
+    const moved = {
+      acme: { ...acme, folder, url: `https://127.0.0.1:${closedPort}/directory` },
+      listen: { address: "127.0.0.1", port },
+      listeners: [{ port: plainPort, https_redirect: port }],
+    };
+    t.after(() => fs.writeFileSync(file, plain));
+    fs.appendFileSync(file, yaml.dump(moved));
+    await starts(line, { port, ca: project.authority.pem });
+    await project.server.waitLine(/ordering a certificate/);
   }
 
   describe("with a gateway of its own", () => {
     afterEach(() => project.stopServer());
-    const commands = [
-      shown("phoenix-api.md", "bin/server"),
-      shown("phoenix-api.md", "mix phx.server"),
-      "iex -S mix phx.server",
-      shown("functions.md", "mix beamgate.dev"),
-      ...runCommands(),
-    ];
-    for (const line of commands) it(line, () => starts(line));
+    for (const line of OWN_GATEWAY) it(line, () => starts(line));
+    for (const way of OWN_HTTPS) it(`${way.line}${way.acme ? ", with acme" : ""}`, (t) => startsWithHttps(t, way));
 
     if (umbrella)
       it("mix phx.server, in the web application's folder", async (t) => {
@@ -182,7 +196,7 @@ function describeOwnGateway(project, umbrella) {
         const lines = 'aliases: ["phx.server": "beamgate.server"], beamgate: [config: "../../rel/beamgate.yml"],';
         t.after(() => fs.writeFileSync(file, plain));
         fs.writeFileSync(file, task[0] + fill(plain, { "app: :grown_web,": `app: :grown_web, ${lines}` }));
-        await starts("mix phx.server", project.web);
+        await starts("mix phx.server", { cwd: project.web });
       });
 
     it("F-7356: run warns if it does not read the release's file", async () => {
@@ -193,57 +207,43 @@ function describeOwnGateway(project, umbrella) {
   });
 }
 
-function describeSeparateGateway(project) {
-  const fly = example("fly-separate.toml");
-  let gateway, port, adminPort;
-
-  async function waitedForBoot() {
-    const { body } = await httpGet(adminPort, "/metrics");
-    return Number(/^beamgate_wait_seconds_total{waited_for="boot"} (.+)/m.exec(body)[1]);
-  }
-
-  // The gateway is that of fly-separate.toml, on loopback and with the test's epmd.
-  async function startGateway() {
-    [port, adminPort] = [await freePort(), await freePort()];
-    const section = fly.match(/(?<=^# {3})\w+: .*\n/gm).join("");
-    const places = { "0.0.0.0": "127.0.0.1", 8080: `${port}`, 9568: `${adminPort}` };
-    const own = fill(textOf(`${project.release}/beamgate.yml`), { "${BEAMGATE_NODE}": "myapp*@*" });
-    write(project.release, "gateway.yml", project.named(fill(section, places) + own));
-    const env = { FLY_PRIVATE_IP: "127.0.0.1", DNS_CLUSTER_QUERY: "localhost" };
-    gateway = project.start(/^# gateway = .* && exec (.*)'"/m.exec(fly)[1], { env });
-  }
-
+// All gateways run at once, so that each way to start a node costs one boot.
+function describeSeparateGateways(project) {
+  let doors = [];
+  const atEach = (some, action) => Promise.all(some.map(action));
   const boot = async (line) => project.boot(line, { port: await freePort() });
 
-  describe("behind a separate gateway", () => {
-    const onFly = `BEAMGATE_DISABLE=${/^BEAMGATE_DISABLE = "(.*)"/m.exec(fly)[1]} ${/^app = "(\/.*)"/m.exec(fly)[1]}`;
-    const commands = [
-      onFly,
-      /^ {4}(PHX_SERVER=true .* start)$/m.exec(read("phoenix.md"))[1],
-      shown("phoenix-gen-api.md", "iex --name my_service@127.0.0.1 -S mix"),
-    ];
+  async function waitsForBoot(door) {
+    const waited = async () => {
+      const { body } = await httpGet(door.adminPort, "/metrics");
+      return Number(/^beamgate_wait_seconds_total{waited_for="boot"} (.+)/m.exec(body)[1]);
+    };
+    const until = (await waited()) + 1;
+    await project.eventually(async () => (await waited()) > until, "the call waits for the boot", door);
+  }
 
+  describe("behind each separate gateway", () => {
     before(async () => {
-      await boot(onFly);
+      await boot(NODES[0]);
       project.endBoot();
-      await startGateway();
-      await project.serves(port);
+      doors = (await startGateways(project)).map((door) => ({ ...DOOR, ...door }));
+      await atEach(doors, (door) => project.serves(door));
     });
     after(async () => {
-      await gateway?.kill("SIGTERM");
+      await atEach(doors, (door) => door.gateway.kill("SIGTERM"));
       await project.stopServer();
     });
 
-    for (const line of commands)
+    for (const line of NODES)
       it(line, async () => {
+        const withCalls = doors.filter((door) => door.socket);
         await project.stopServer();
-        const number = await project.addNote(port);
+        const numbers = await atEach(withCalls, (door) => project.addNote(door));
         await boot(line);
-        const until = (await waitedForBoot()) + 1;
-        await eventually(async () => (await waitedForBoot()) > until, "the call waits for the boot");
+        await atEach(withCalls, waitsForBoot);
         project.endBoot();
-        await project.hasRun(number);
-        await project.serves(port);
+        await atEach(withCalls, (door, i) => project.hasRun(numbers[i], door));
+        await atEach(doors, (door) => project.serves(door));
       });
   });
 }
@@ -263,7 +263,7 @@ function describeStarts({ umbrella }) {
   before(() => project.build(umbrella));
   after(() => project.run?.stop());
   describeOwnGateway(project, umbrella);
-  describeSeparateGateway(project);
+  describeSeparateGateways(project);
   if (umbrella) describeMissingOverlay(project);
 }
 
