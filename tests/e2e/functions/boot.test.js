@@ -218,10 +218,15 @@ it("a read passes writes that catch up, and health tells of those that their nod
   for (const write of writers) await eventually(() => write("read", 0), "the node is back");
 });
 
+// Holds an umbrella where `early` runs and no application is starting. The gate then stays open for `held`.
+const BETWEEN_APPLICATIONS =
+  'Application.start(:early);IO.puts("waits\\sfor\\sgate");SlowBoot.await("gate");File.touch!("gate")';
+
 for (const [user, command, isUmbrella] of [
   ["hal", "elixir -S mix run --no-halt"],
   ["ike", "iex -S mix"],
   ["jo", "elixir -S mix run --no-halt", true],
+  ["kit", `elixir -S mix do compile + eval ${BETWEEN_APPLICATIONS} + run --no-halt`, true],
 ]) {
   it(`writes wait until Mix has started its ${isUmbrella ? "umbrella" : "project"}: ${command}`, async () => {
     await writeWithoutNode(user, [2]);
