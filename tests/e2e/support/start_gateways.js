@@ -48,7 +48,8 @@ function inPod(project) {
   const [pod] = yaml.loadAll(KUBERNETES).find(({ kind }) => kind === "Deployment").spec.template.spec.containers;
   const args = yaml.load(/^ *# args: (.*)/m.exec(KUBERNETES)[1]);
   const { command, env } = podCommand({ ...pod, args }, { ipv4: "127.0.0.1" }, project.run.cookie);
-  return { line: quoted(command), env, file: describedIn(KUBERNETES, project) };
+  const file = describedIn(KUBERNETES, project);
+  return { line: quoted(command), env: { ...env, DNS_CLUSTER_QUERY: "localhost" }, file };
 }
 
 // Returns a way whose variables are these, and those that each example asks for.
@@ -115,9 +116,8 @@ async function startGateway(project, name, { line, env = {}, file, door }) {
     : `${moved(line)} --name ${name}@127.0.0.1 --port ${port} --admin-port ${adminPort}`;
   // The unit and the image both name a folder for the control socket, and their user has no home.
   const variables = { ...env, HOME: "/nonexistent", RUNTIME_DIRECTORY: dir };
-  if (variables.DNS_CLUSTER_QUERY) variables.DNS_CLUSTER_QUERY = "localhost";
   const gateway = Object.assign(start(project.run, command, { cwd: dir, env: variables }), { name });
-  return { ...door, port, adminPort, gateway };
+  return { ...door, port, adminPort, gateway, control: `${dir}/ctl.sock` };
 }
 
 // Resolves with a door for each gateway.

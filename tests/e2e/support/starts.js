@@ -11,7 +11,7 @@ const tls = require("node:tls");
 const yaml = require("js-yaml");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
-const { Run, eventually, freePort, httpGet } = require("../harness");
+const { Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const { growProject } = require("./grown");
 const { bearer, jwt, post } = require("./http_client");
 const { block, fill, output, start, write } = require("./manual");
@@ -20,6 +20,7 @@ const { NODES, OWN_GATEWAY, OWN_HTTPS } = require("./start_commands");
 const { startGateways } = require("./start_gateways");
 
 const LONG_MS = 600000;
+const LONGEST_WAIT_MS = 30000; // After this, the gateway gives an acknowledged call up (E-1514).
 const UNREAD = /the release's configuration is not read/;
 
 // Like a Repo, the agent starts late in the boot, and no write works without it.
@@ -238,11 +239,17 @@ function describeSeparateGateways(project) {
       it(line, async () => {
         const withCalls = doors.filter((door) => door.socket);
         await project.stopServer();
-        const numbers = await atEach(withCalls, (door) => project.addNote(door));
+        const deadline = Date.now() + LONGEST_WAIT_MS;
+        const beforeBoot = await atEach(withCalls, (door) => project.addNote(door));
         await boot(line);
+        // Pulls have failed while Mix compiled, so the next may be many seconds away.
+        await atEach(withCalls, (door) => ctl(door.control, "pull"));
+        const inBoot = await atEach(withCalls, (door) => project.addNote(door));
         await atEach(withCalls, waitsForBoot);
         project.endBoot();
-        await atEach(withCalls, (door, i) => project.hasRun(numbers[i], door));
+        await atEach(withCalls, (door, i) => project.hasRun(inBoot[i], door));
+        assert.doesNotMatch(project.server.lines.join("\n"), /crashed/);
+        if (Date.now() < deadline) await atEach(withCalls, (door, i) => project.hasRun(beforeBoot[i], door));
         await atEach(doors, (door) => project.serves(door));
       });
   });
