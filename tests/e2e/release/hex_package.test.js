@@ -9,8 +9,10 @@ const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
+const { Conn } = require("../client");
 const { Child, ROOT, Run, atLast, config, ctl, freePort, within } = require("../harness");
 const { block, fill, read, write } = require("../support/manual");
+const { JSON_STAND_IN } = require("../support/mix_project");
 
 const PACKAGE = path.join(ROOT, "build/package");
 const skip = !fs.existsSync(PACKAGE) && "needs the package's files: make package";
@@ -71,7 +73,7 @@ describe("the portable programs", { skip }, () => {
 
   it("names libcurl's package at --check and at the start, for each option that needs it", async () => {
     const port = await freePort();
-    const values = { "@NAME@": "g@127.0.0.1", "@COOKIE_FILE@": run.cookieFile, "@PORT@": port, "@ROOT@": ROOT };
+    const values = { "@NAME@": "g@127.0.0.1", "@COOKIE_FILE@": run.cookieFile, "@PORT@": port };
     for (const text of [
       keys('jwks_url: "https://127.0.0.1:@PORT@/keys", jwks_proxy: true'),
       keys('issuer: "https://127.0.0.1:@PORT@"'),
@@ -130,6 +132,8 @@ describe("the package as a Mix dependency", { skip }, () => {
     const [byPath] = /\{:beamgate, path: .*?\}/.exec(read("install.md"));
     const settings = fill(block("install.md", "elixir", "Beamgate.Release"), erts).replace(/\{:beamgate.*\}/, byPath);
     write(project, "mix.exs", `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
+    write(project, "lib/users.ex", block("functions.md", "elixir", "MyApp.Users"));
+    write(project, "lib/json.ex", JSON_STAND_IN);
     fs.cpSync(PACKAGE, vendored(""), { recursive: true });
     fs.chmodSync(vendored("programs/amd64/beamgate"), 0o644); // as some ways of copying leave it
   });
@@ -151,6 +155,22 @@ describe("the package as a Mix dependency", { skip }, () => {
     const library = path.join(released(), "../../lib");
     const own = fs.readdirSync(library).find((name) => name.startsWith("beamgate-"));
     assert.deepEqual(fs.readdirSync(path.join(library, own)), ["ebin"], "neither headers nor further programs");
+  });
+
+  it("serves a call from that release", async () => {
+    const port = await freePort();
+    const named = { ...env, RELEASE_COOKIE: run.cookie, RELEASE_DISTRIBUTION: "name", RELEASE_NODE: "myapp@127.0.0.1" };
+    const start = (name, args) => run.add(new Child(name, path.join(released(), "..", name), args, { env: named }));
+    const service = ["--service", "users=MyApp.Users.get_config", "--service-node", named.RELEASE_NODE];
+    const node = start("myapp", ["start"]);
+    const gateway = start("beamgate", [...service, "--auth", "param:user_id", "--port", `${port}`]);
+    await gateway.waitLine(/functions pulled/);
+    const conn = await (await Conn.open({ port })).join();
+    const request = { service: "users", request_type: "get", request_id: "1", args: { id: 1 } };
+    conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
+    assert.deepEqual((await conn.recvJson())[4].result, { id: 1, name: "Ada" });
+    await conn.close();
+    for (const child of [gateway, node]) await child.kill("SIGTERM");
   });
 
   it("gives a release with the runtime of another machine that machine's program", async () => {
