@@ -16,6 +16,8 @@ defmodule Beamgate.MixProject do
       # The rest of erl_src/ is the demo and what the program carries inside it.
       elixirc_paths: ["erl_src/lib"],
       compilers: compilers(Mix.env()),
+      # Mix prunes the code path while it compiles a dependency, and `mix ecto.migrate` then finds no :ssl.
+      prune_code_paths: false,
       deps: deps(Mix.env()),
       aliases: [test: &test/1],
       docs: &docs/0,
