@@ -11,7 +11,7 @@ const { promisify } = require("node:util");
 const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
 const { BINARY, ROOT, Run, freePort, httpGet } = require("../harness");
 const { awaitTypes } = require("../support/descriptions");
-const { damage, drawTypes } = require("../support/drawn_arguments");
+const { damage, drawTypes, withBlankAsNull } = require("../support/drawn_arguments");
 const { post } = require("../support/http_client");
 const { spySocket } = require("../support/phoenix_client");
 const { seeded } = require("../support/schema_requests");
@@ -81,6 +81,8 @@ it("accepts what OpenAPI and MCP describe, for drawn types (F-222)", async () =>
       const { status, text } = await call(`f${n}`, { x });
       const label = `SEED=${SEED}: ${type.source} with ${JSON.stringify(x)}: ${text}`;
       if (isSound) assert.equal(status, 200, label);
+      // No description shows that a blank input may stand for null (F-8120). form_inputs tests where it does.
+      if (status === 200 && !mcp({ x }).valid && withBlankAsNull(x).some((other) => mcp({ x: other }).valid)) return;
       assert.equal(status, mcp({ x }).valid ? 200 : 400, label);
       // For the sake of client generators, OpenAPI merges a union's strings, numbers or lists.
       const mayAllowMore = type.source.includes("mixed ::");

@@ -58,4 +58,12 @@ function damage(random, json) {
   return random.pick([others, { ...json, other: json[key] }, { ...json, ...changed }, { ...json, ...changed }]);
 }
 
-module.exports = { damage, drawTypes };
+// Returns each value that has null in place of one empty string.
+function withBlankAsNull(json) {
+  if (json === "") return [null];
+  const entries = json && typeof json === "object" ? Object.entries(json) : [];
+  const changed = (key, value) => Object.assign(Array.isArray(json) ? [] : {}, json, { [key]: value });
+  return entries.flatMap(([key, value]) => withBlankAsNull(value).map((other) => changed(key, other)));
+}
+
+module.exports = { damage, drawTypes, withBlankAsNull };
