@@ -1438,6 +1438,16 @@ static void a_move_gives_a_client_the_id_of_its_new_socket_by_either_transport(v
     assert_string_equal(bob->moved_id, "bob:2");
 }
 
+static void a_client_does_not_move_to_a_node_with_another_serializer(void **state)
+{
+    (void)state;
+    const handle_t id = leave_and_return(connect_client(0));
+    tell(id, UPGRADED);
+    assert_int_equal(ann->close_code, 0);
+    tell(leave_and_return(id), UPGRADED_V1);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 /* P-085 */
@@ -1608,6 +1618,7 @@ int main(void)
         TEST(a_request_with_a_token_is_not_repeated_on_another_node),
         TEST(a_polling_client_takes_no_message_along_that_its_node_may_have_got),
         TEST(a_move_gives_a_client_the_id_of_its_new_socket_by_either_transport),
+        TEST(a_client_does_not_move_to_a_node_with_another_serializer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
