@@ -106,6 +106,7 @@ enum drain_phase { DRAIN_NONE, DRAIN_FINISH, DRAIN_CLOSE, DRAIN_OVER };
 struct call_drain {
     enum drain_phase phase;
     enum { LOOK_NONE, LOOK_ASKED, LOOK_DONE } look; /* the state of the first question of call_drain_look() */
+    bool is_enlisting;        /* the node has not answered the last attempt yet */
     struct buf abandoned;     /* functions that run on after their calls were cancelled, as struct abandoned_call */
     uint64_t enlist_after_us; /* the earliest time for the next attempt; UINT64_MAX during and after one that works */
     uint64_t since_us;        /* the time of the first question */

@@ -484,6 +484,40 @@ it("the only node gets no call or hook after its wait, however long it takes to 
   assert.equal(await old.run(":persistent_term.get(:hooked, false)"), "false");
 });
 
+async function refusesOnlyNode(gateway) {
+  const push = await lastAnswer(await ask(gateway, "slow", "too late"));
+  assert.deepEqual([push.success, push.can_retry], [false, true]);
+}
+
+it("a gateway that has hung during the wait sends no call to the only node afterwards (E-2214)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "hung", LONG);
+  await lastAnswer(await ask(gateway, "slow", "first"));
+  await enlisted(old, 1);
+  await old.run(":persistent_term.put(:slow_stop, true)");
+  await gateway.freeze();
+  try {
+    old.process.kill("SIGTERM");
+    await waiting(old, 1);
+  } finally {
+    gateway.thaw();
+  }
+  await gateway.waitLine(STOPPING);
+  await refusesOnlyNode(gateway);
+});
+
+it("the only node gets no call if it stops while the gateway enlists (E-2253)", async (t) => {
+  const old = await startOld(t);
+  await old.run(":persistent_term.put(:slow_stop, true); :sys.suspend(:application_controller)");
+  const gateway = await startGateway(t, "enlists", LONG);
+  assert.equal((await lastAnswer(await ask(gateway, "slow", "first"))).result, old.node);
+  await eventually(async () => (await old.run(ENLISTING)) === "true", "the gateway's entry is held up");
+  await old.run("System.stop()");
+  await waiting(old, 1);
+  await gateway.waitLine(STOPPING);
+  await refusesOnlyNode(gateway);
+});
+
 async function startWithPages(t, drain) {
   const old = await pagesRig.startNode(run, "old");
   t.after(() => old.kill());
