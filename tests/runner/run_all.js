@@ -104,7 +104,7 @@ const MORE = [
   {
     name: "arm64", what: "a cross build for arm64, under qemu-user",
     run: 'make arm64 T="base codec auth server test_listener test_ws_contexts"',
-    read: (text) => ({ ...cmocka("make arm64")(text), skipped: checks(text).skipped }),
+    read: (text) => addResult(cmocka("make arm64")(text), { ...emptyResult(), skipped: checks(text).skipped }),
   },
   [
     { name: "unit-valgrind", what: "unit tests under valgrind", ...unit(`SEED=${FRESH_SEED} make valgrind`) },

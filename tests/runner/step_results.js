@@ -31,10 +31,12 @@ const cmocka = (command) => (text) => {
       failures.push({ name: program, lines: part.split("\n"), repeat });
     result.failures.push(...failures);
     result.passed += count(part, /^\[ +OK \] /gm);
-    for (const [, reason, name] of part.matchAll(/^skip: (.+)\n\[ {2}SKIPPED \] (\w+)$/gm))
+    // cmocka names each skipped test again at its end.
+    for (const name of new Set(part.match(/(?<=^\[ {2}SKIPPED \] )\w+$/gm))) {
+      const given = new RegExp(`^skip: (.+)\\n\\[ {2}SKIPPED \\] ${name}$`, "m").exec(part)?.[1];
+      const reason = given ?? "cannot run under sanitizers, valgrind or qemu: make unit";
       result.skipped.push({ name: `${program}: ${name}`, reason });
-    for (const name of new Set(command === "make unit" ? part.match(/(?<=^\[ {2}SKIPPED \] )\w+$/gm) : []))
-      result.skipped.push({ name: `${program}: ${name}`, reason: "needs a build without sanitizers: make unit" });
+    }
   }
   return { ...result, failed: result.failures.length };
 };
