@@ -30,8 +30,11 @@ const SERVICE = `defmodule Bank do
 end; :ok`;
 const DB = "PhoenixGenApi.ConfigDb";
 const RESET = `Enum.each(Enum.take(elem(:erpc.call(:"svc@127.0.0.1", Bank, :configs, []), 1), 2), &${DB}.add/1)`;
+// Reading all the odd channels is most of an import's work, so only the first import, `imported`, has them. Later ones
+// have this socket, and `small` is the first of those.
+const SMALL_SOCKET = 'Application.put_env(:odd, :sockets, [{"/socket", Odd.Small, []}])';
 
-let run, svc, old, imported;
+let run, svc, old, imported, small;
 
 const exec = (...args) =>
   new Promise((resolve) =>
@@ -69,6 +72,9 @@ before(async () => {
     {:ok, _} = Agent.start(fn -> nil end, name: Code.ensure_loaded!(Odd.Endpoint))`);
   imported = await importOld();
   assert.equal(imported.code, 0, imported.err);
+  await old.run(SMALL_SOCKET);
+  small = await importOld();
+  assert.equal(small.code, 0, small.err);
 });
 after(() => run?.stop());
 
@@ -119,8 +125,8 @@ async function importWith(settings) {
   await old.run(`Application.put_all_env(phoenix_gen_api: ${settings})`);
   const { out, err } = await importOld();
   await old.run(`for {key, _} <- ${settings}, do: Application.delete_env(:phoenix_gen_api, key)`);
-  const notes = err.split("\n").filter((line) => !imported.err.includes(line));
-  return { out, notes, shut: out.split(SHUT).length - imported.out.split(SHUT).length };
+  const notes = err.split("\n").filter((line) => !small.err.includes(line));
+  return { out, notes, shut: out.split(SHUT).length - small.out.split(SHUT).length };
 }
 
 it("stops at a setting that may restrict something and is not carried over, and says what to write", async () => {
@@ -149,7 +155,7 @@ it("is silent about settings that mean nothing here, or are off", async () => {
     trace_capture_args: false, log_verbose_payloads: true, tracer: [log_dir: "log"], protect_config_puller: true,
     config_source_binding: false, service_owners: %{}, worker_pool: [stream_pool_size: 9, circuit_breaker_threshold: 3],
     rate_limiter: [max_rate_limit_keys: 9, max_rate_limit_key_bytes: 64, instance_count: :auto]]`);
-  assert.deepEqual([out, notes], [imported.out, []]);
+  assert.deepEqual([out, notes], [small.out, []]);
 });
 
 it("needs no list of those who may push if the library takes no push", async () => {
@@ -182,7 +188,7 @@ it("leaves out and names the channels that take no events", () => {
 });
 
 it("shuts a channel with a helper on any socket, and gives it neither --auth nor a wildcard's joins", async (t) => {
-  t.after(() => old.run("Application.delete_env(:odd, :sockets)"));
+  t.after(() => old.run(SMALL_SOCKET));
   await old.run('Application.put_env(:odd, :sockets, [{"/socket", Odd.Wildcard, []}, {"/lost", Odd.Lost, []}])');
   const [, known, lost] = (await importOld()).out.split("  - path: ");
   assert.match(known, /^\/socket\n +auth:\n +- type: param/);
@@ -274,7 +280,7 @@ it("shuts the file for a guard that only the gateway's FunConfig has, and names 
   const each = (does) => `for {{"bank", "balance", _} = key, c} <- :ets.tab2list(${DB}), do: (_ = {key, c}; ${does})`;
   const change = (field) => each(`${DB}.add(%{c | ${field}})`);
   const isShut = (file) => new RegExp(`^  ${SHUT}`, "m").test(file);
-  assert.ok(!isShut(imported.out), imported.err);
+  for (const { out, err } of [imported, small]) assert.ok(!isShut(out), err);
   for (const [code, text, shut] of [
     [change('check_permission: {:role, ["admin"]}'), "has another check_permission", true],
     [change("disabled: true"), "has another disabled", true],

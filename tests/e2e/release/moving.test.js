@@ -171,6 +171,12 @@ it("it carries the settings over, and lists what it cannot", () => {
     assert.match(notes, note);
 });
 
+// Reading channels is most of an import's work, so a case that is not about them takes this socket, which has one.
+async function useSmallSocket(t) {
+  await old.run('Application.put_env(:old, :sockets, [{"/socket", Old.AdminSocket, []}])');
+  t.after(() => old.run("Application.delete_env(:old, :sockets)"));
+}
+
 // Imports from a gateway whose endpoint has these settings.
 async function importWith(settings) {
   await old.run(`Application.put_all_env(old: ${settings})`);
@@ -186,8 +192,9 @@ it("--auth opens one socket", async () => {
   assert.match(result.stderr, /socket "\/admin" has another connect\/3[^]*sockets\[1\].auth/);
 });
 
-it("the endpoint's guards are kept or named", async () => {
-  const socket = (options) => `[sockets: [{"/socket", Old.Socket, [${options}]}]]`;
+it("the endpoint's guards are kept or named", async (t) => {
+  await useSmallSocket(t);
+  const socket = (options) => `[sockets: [{"/socket", Old.AdminSocket, [${options}]}]]`;
   for (const [settings, ...expected] of [
     ["[http: [ip: :loopback]]", /address: "127.0.0.1"/],
     ['[http: [ip: {:local, "/run/old.sock"}]]', /address: "127.0.0.1"/],
@@ -209,7 +216,9 @@ it("without --auth the file is refused", async () => {
   assert.match(result.stderr, /refused until it says who may connect[^]*open.yml:\d+: sockets\[0\].auth/);
 });
 
-it("an argument that the file cannot hold, or that is a secret, is left to the user", async () => {
+it("an argument that the file cannot hold, or that is a secret, is left to the user", async (t) => {
+  await useSmallSocket(t);
+  assert.equal((await importWith("[]")).code, 0, "only the argument makes the check fail");
   for (const argument of ["%{a: 1}", `"${PUSH_TOKEN}"`, `"${SECRET}"`, ':"an atom"', `"Bearer ${PUSH_TOKEN}"`,
     `":${SECRET}"`, 'System.get_env("SHOP_API_KEY")']) {
     await old.run(`Application.put_env(:phoenix_gen_api, :gen_api, service_configs:

@@ -169,6 +169,13 @@ defmodule Odd.Socket do
   def run(payload, _socket), do: Executor.execute_params!(payload)
 end
 
+defmodule Odd.Small do
+  def __channel__("plain"), do: {Odd.Plain, []}
+  def __channel__("masks"), do: {Odd.Masks, []}
+  def __channel__(_), do: nil
+  def id(_socket), do: nil
+end
+
 defmodule Odd.Lost do
   def __channel__("elsewhere"), do: {Odd.Elsewhere, []}
   def __channel__(_), do: nil
