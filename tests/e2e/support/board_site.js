@@ -22,12 +22,15 @@ async function buildReleases(run) {
   fs.mkdirSync(`${run.dir}/database`);
   fs.mkdirSync(earlier);
   await shell(`git archive ${RELEASE.commit} ${PACKAGE} ${CLIENT} ${BOARD} | tar -x -C ${earlier}`, { cwd: ROOT });
-  async function build(name, cwd, binary) {
+  async function build(name, cwd, binary, itsPackage) {
     const ebin = `${run.dir}/ebin-${name}`;
-    await shell(`elixirc -o ${ebin} ${PACKAGE} ${BOARD}`, { cwd });
+    await shell(`elixirc -o ${ebin} ${itsPackage} ${BOARD}`, { cwd });
     return { binary, ebin, client: runInThisContext(compileClient(clientSource(cwd))) };
   }
-  return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, RELEASE.program) };
+  return {
+    now: await build("now", ROOT, BINARY, "-pa build/service"),
+    [RELEASE.version]: await build("earlier", earlier, RELEASE.program, PACKAGE),
+  };
 }
 
 class BoardSite {
