@@ -489,19 +489,37 @@ async function refusesOnlyNode(gateway) {
   assert.deepEqual([push.success, push.can_retry], [false, true]);
 }
 
-it("a gateway that has hung during the wait sends no call to the only node afterwards (E-2214)", async (t) => {
+it("a gateway that has hung sends no call that the node would not wait for (E-2214)", async (t) => {
   const old = await startOld(t);
-  const gateway = await startGateway(t, "hung", LONG);
-  await lastAnswer(await ask(gateway, "slow", "first"));
-  await enlisted(old, 1);
-  await old.run(":persistent_term.put(:slow_stop, true)");
-  await gateway.freeze();
+  const [hung, patient] = await Promise.all(["hangs_first", "patient"].map((name) => startGateway(t, name, LONG)));
+  await lastAnswer(await ask(hung, "slow", "first"));
+  const running = await ask(patient, "async", "running");
+  await waiting(old, 1);
+  await enlisted(old, 2);
+  await hung.freeze();
   try {
     old.process.kill("SIGTERM");
-    await waiting(old, 1);
+    await old.waitLine(WAITS); // The node writes this when it has given up on the first answer.
   } finally {
-    gateway.thaw();
+    hung.thaw();
   }
+  await hung.waitLine(STOPPING);
+  await refusesOnlyNode(hung);
+  await old.run(RELEASE);
+  assert.equal((await lastAnswer(running)).result, old.node);
+});
+
+it("the only node gets no call once a permanent application has ended (E-2211)", async (t) => {
+  const old = await startOld(t);
+  const gateway = await startGateway(t, "crash", LONG);
+  await lastAnswer(await ask(gateway, "slow", "first"));
+  await enlisted(old, 1);
+  await old.run(`:persistent_term.put(:slow_stop, true)
+    File.write!("vital", "")
+    :ok = :application.load({:application, :vital, mod: {SlowBoot, "vital"}})
+    :ok = Application.start(:vital, :permanent)
+    Process.exit(Process.whereis(SlowBoot.Repo), :kill)`);
+  await waiting(old, 1);
   await gateway.waitLine(STOPPING);
   await refusesOnlyNode(gateway);
 });
