@@ -1,6 +1,7 @@
 // The soak's deploy of the application, under writers of phoenix.js on each gateway. No push may run twice or out of
 // order. A writer who has kept its connection loses none, and gets each reply (H-7200, H-5310).
 // Only a killed worker excuses the order: its client joins anew, and nobody is left to wait for the old channel.
+// A loss is excused only for a writer who was warned too late, since the endpoint's wait has a limit (H-7202).
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -11,6 +12,7 @@ const PUSH_MS = 100;
 const SLOW_MS = 150; // of a handler and of a join/3, which are running when the notice comes
 const NEVER_MS = 1e9;
 const CONNECTS_MAX = 12;
+const WARNING_MS = 500; // what MOVE_FENCE_US leaves of MOVE_ENDPOINT_US
 
 class Writer {
   sent = 0;
@@ -25,6 +27,7 @@ class Writer {
     this.socket = spySocket(gateway, { params, timeout: NEVER_MS }).socket;
     this.socket.onClose(() => (this.hasClosed = true));
     this.channel = this.socket.channel("room:writers");
+    this.channel.onError(() => (this.warnedAt ??= Date.now()));
     this.channel.join();
   }
 
@@ -84,7 +87,7 @@ async function refusedWriter(world, gateway) {
   return writer;
 }
 
-function check(world, writer, wasWorkerKilled) {
+function check(world, writer, wasWorkerKilled, shutdownAt) {
   const lines = fs.readFileSync(`${world.run.dir}/notes`, "utf8").split("\n");
   const ran = lines.filter((line) => line.startsWith(`${writer.name} `)).map((line) => Number(line.split(" ")[1]));
   const all = Array.from({ length: writer.sent }, (_, i) => i + 1);
@@ -92,7 +95,7 @@ function check(world, writer, wasWorkerKilled) {
   const mayHaveLostWorker = wasWorkerKilled && writer.hasClosed && writer.gateway.hasWorkers;
   if (mayHaveLostWorker) ran.sort((a, b) => a - b);
   assert.deepEqual(ran, all.filter((n) => ran.includes(n)), `a push of ${who} has run twice, or out of order`);
-  if (writer.hasClosed || !waitsForClients(writer.gateway)) return;
+  if (writer.hasClosed || !waitsForClients(writer.gateway) || writer.warnedAt > shutdownAt + WARNING_MS) return;
   assert.deepEqual(ran, all, `the pushes of ${who} that have run`);
   assert.deepEqual(writer.replies, all, `the replies that ${who} has got`);
 }
@@ -119,11 +122,12 @@ async function deployUnderWriters(world) {
     await sleep(5 * PUSH_MS);
     for (const writer of stalled) writer.stall();
     refused?.push(SLOW_MS);
+    const shutdownAt = nodes.app2.waitLine(/SIGTERM received/).then(Date.now, () => Infinity);
     assert.equal((await nodes.app2.kill("SIGTERM")).code, 0, nodes.app2.log());
     clearInterval(timer);
     await Promise.all(writers.map((writer) => writer.confirm()));
     if (refused) await eventually(() => refused.hasClosed && refused.channel.isJoined(), `${refused.name} is back`);
-    for (const writer of writers) check(world, writer, wasWorkerKilled());
+    for (const writer of writers) check(world, writer, wasWorkerKilled(), await shutdownAt);
     return writers.some((writer) => !writer.hasClosed && waitsForClients(writer.gateway));
   } finally {
     clearInterval(timer);
