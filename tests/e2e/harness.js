@@ -159,7 +159,10 @@ class Child {
 
   // The first line from index from on that matches.
   waitLine(pattern, ms = 15000, from = 0) {
-    const found = () => this.lines.slice(from).find((l) => pattern.test(l));
+    const found = () => {
+      while (from < this.lines.length && !pattern.test(this.lines[from])) from++;
+      return this.lines[from];
+    };
     const promise = new Promise((resolve, reject) => {
       const check = () => {
         const line = found();

@@ -25,8 +25,11 @@ const END_AFTER_FAILURE_MS = 5000;
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
   "TIMED", "E2E_WATCHERS"];
 // These take minutes, although they are small.
-const LONG_FILES = ["compat", "compat_project", "exposed_project", "soak", "mix_dependency", "generated_app", "manual",
-  "mix_test", "self_test", "usual_commands", "client_crowd", "scope_checks_load", "otp_app", "upgrade_under_load"];
+const LONG_FILES = ["compat", "compat_project", "exposed_project", "mix_dependency", "generated_app", "manual",
+  "mix_test", "self_test", "usual_commands", "client_crowd", "scope_checks_load", "otp_app", "upgrade_under_load",
+  "live_releases", "starts_application", "starts_umbrella", "moves_drainers", "moves_limits"];
+// Its traffic goes on until all its events have happened, so it takes twice the CPU beside other files.
+const RUNS_ALONE = "soak";
 // A file has at most one of these. With none, it has the tag @check.
 const PLACES = ["@quick", "@needs", "@timed", "@containers", "@clients"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@unsanitized", "@all-watchers", "@portable", "@posix",
@@ -111,7 +114,7 @@ class FileResult {
       this.failed++; // The failure of its suite tells why.
     } else if (type === "test:fail") {
       this.fail(name, event.message, failureType === "testCodeFailure" && !isSuite && name);
-      this.say(`FAIL ${name}`);
+      this.say(`FAIL ${name}\n    ${event.message.split("\n")[0]}`);
     } else if (skip) {
       this.skipped.push({ name: `${nameOf(this.file)}: ${name}`, reason: skip === true ? "no reason given" : skip });
     } else if (!isSuite) {
@@ -213,10 +216,9 @@ async function main(names) {
   // Large files tend to take long, and one that began last would leave the cores idle.
   const isLong = (file) => LONG_FILES.includes(nameOf(file));
   if (JOBS > 1) files.sort((a, b) => isLong(b) - isLong(a) || fs.statSync(b).size - fs.statSync(a).size);
-  const queue = files.values();
   const sum = emptyResult();
   let finished = 0;
-  const work = async () => {
+  const work = async (queue) => {
     for (const file of queue) {
       const began = Date.now();
       const result = await runFile(file);
@@ -228,7 +230,9 @@ async function main(names) {
       addResult(sum, result);
     }
   };
-  await Promise.all(Array.from({ length: JOBS }, work));
+  await work(files.filter((file) => nameOf(file) === RUNS_ALONE));
+  const others = files.filter((file) => nameOf(file) !== RUNS_ALONE).values();
+  await Promise.all(Array.from({ length: JOBS }, () => work(others)));
   if (process.env.E2E_RESULT) addToFile(process.env.E2E_RESULT, sum);
   else printSummary(sum);
   process.exitCode = sum.failed || !(sum.passed + sum.skipped.length) ? 1 : 0;

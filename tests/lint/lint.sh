@@ -9,6 +9,8 @@ shift
 skipped=tests/lint/skipped.txt
 baseline=8d92644
 failed=0
+# Idle schedulers would spin, and take the CPU from the tests that run meanwhile.
+export ERL_FLAGS="+sbwt none +sbwtdcpu none +sbwtdio none"
 
 if [ $# -gt 0 ]; then
     files=$(printf '%s\n' "$@")
