@@ -11,7 +11,7 @@ const { RELEASE } = require("../support/releases");
 const { awaitRunner, countRunners, runnersOf } = require("../support/runners");
 const rig = require("../support/workers_rig");
 
-const CODE = `
+const SOURCE = `
 defmodule Batches do
   def batched?, do: Enum.any?(elem(Process.info(self(), :monitored_by), 1), &(node(&1) == node()))
 
@@ -84,8 +84,9 @@ defmodule Batches do
     Agent.update(:seen, &[caller | &1])
     receive do: (:go -> String.duplicate("x", bytes))
   end
-end
+end`;
 
+const SETUP = `
 # A task's crash report carries its large reason. Under a heap limit a few of these end the node's Logger for good, and
 # each later task then passes the limit while it formats its own report.
 :logger.add_primary_filter(:no_reports, {&:logger_filters.domain/2, {:stop, :sub, [:otp]}})
@@ -154,7 +155,10 @@ const allSucceed = (pushes) => [...pushes.values()].every((push) => push.success
 
 async function startService(name, options) {
   const node = await run.beam(name, options);
-  await node.run(CODE);
+  // The first node compiles the module. The others load it without a file's name, as if they had compiled it too.
+  const compile = `{:module, _, code, _} = ${SOURCE.trim()}; File.write!("batches", code)`;
+  await node.run(svc ? '{:module, _} = :code.load_binary(Batches, [], File.read!("batches"))' : compile);
+  await node.run(SETUP);
   return node;
 }
 

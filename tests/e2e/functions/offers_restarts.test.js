@@ -36,6 +36,13 @@ async function stop(name, signal = "SIGTERM") {
 
 const up = async (name) => running[name] ?? start(name);
 
+// Resolves with a and b, of which a has run longer. `running` has its keys in the order of the starts.
+async function olderAndYounger() {
+  const a = await up("a");
+  const isYounger = Object.keys(running).indexOf("b") > Object.keys(running).indexOf("a");
+  return [a, isYounger ? running.b : await start("b")];
+}
+
 const [OWN, BORROWS] = [false, true];
 
 async function gateway(borrows, options = {}, name = `gw${++names}`) {
@@ -309,6 +316,7 @@ it("tells the callers of a function whose only node has stopped to try again", a
     assert.equal(await call(one, "parts", "export"), UNAVAILABLE);
     assert.match((await byMcp(one)("parts", "export", { k: "x" })).value, /not been loaded yet/);
   }
+  await eventually(async () => (await call(both[0], "parts", "export")) === "unknown", "half a minute has passed");
   await allSettle(both, "parts", "export", "unknown");
 });
 
@@ -329,7 +337,7 @@ it("does not ask a hung canary for the nodes", async () => {
 });
 
 it("leaves [node()] with a node that answers calls but not the question for its status", async () => {
-  const [a, b] = [await start("a"), await start("b")];
+  const [a, b] = await olderAndYounger();
   const one = await gateway(OWN);
   for (const node of [a, b]) await rig.push(node, [one], "busy", "1", "[f: []]");
   await settles(one, "busy", "f", "a/1");
@@ -362,7 +370,7 @@ it("lets no earlier permission return after a second script", async () => {
 });
 
 it("lets no node take over that a reload has taken out of push.allow", async () => {
-  const [a, b] = [await start("a"), await start("b")];
+  const [a, b] = await olderAndYounger();
   const one = await gateway(BORROWS);
   for (const node of [a, b]) await rig.push(node, [one], "allowed", "1", "[f: []]");
   await settles(one, "allowed", "f", "a/1");

@@ -15,8 +15,12 @@ const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const SHARED_MS = 100;
 let run, svc, a, b, c;
 
-// The application exists only for the findings about its node. Without `paths`, all sockets would wait for it (H-057).
-async function start(name, { fleet = "fleet: shop", push = "", node = "", svcName = "svc", ...options } = {}) {
+// Only the cases that want findings about its node have this application, since the node keeps searching for the
+// endpoint. Without `paths`, all sockets would wait for it (H-057).
+const APPLICATION = "applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint, paths: [/live]}]";
+
+async function start(name, settings = {}) {
+  const { fleet = "fleet: shop", push = "", node = "", more = "", svcName = "svc", ...options } = settings;
   const adminPort = await freePort();
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
 ${name.startsWith("b") ? "workers: 2" : ""}
@@ -24,7 +28,7 @@ admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
 http_api: {path: /api}
-applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint, paths: [/live]}]
+${more}
 security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
@@ -153,6 +157,7 @@ describe("changes in a fleet", () => {
     await restart();
     assert.equal(await statusOf(c, "rolled/f1"), 403);
     await allAnswer("rolled/f1", 403);
+    await crash(again);
   });
 
   it("keeps a rollback to nodes of other names, and by a node that was not the first (W-2651)", async () => {
@@ -172,6 +177,7 @@ describe("changes in a fleet", () => {
     await restart();
     await allAnswer("pods/f1", 403);
     await library(a, "ConfigReceiver", "delete_pushed_service", ":pods");
+    await crash(again);
   });
 
   it("falls back by one version on members that have restarted (W-2604)", async () => {
@@ -190,6 +196,7 @@ describe("changes in a fleet", () => {
       assert.deepEqual([await serves(gateway, 2), await statusOf(gateway, "third/f1")], [true, 403], gateway.name);
     }
     await library(a, "ConfigReceiver", "delete_pushed_service", ":third");
+    await crash(stays);
   });
 
   it("lets no skip on a member that has lost a node undo that node's push (W-2651)", async () => {
@@ -246,7 +253,7 @@ describe("changes in a fleet", () => {
   it("cordons a node on all members, also on one that starts later", async () => {
     const cordoned = async (gateway) => (await findings(gateway)).includes(`${svc.node} is out of service`);
     assert.equal((await ctl(a, "cordon", svc.node)).code, 0);
-    await restart();
+    await restart({ more: APPLICATION });
     for (const gateway of [a, b, c]) await eventually(() => cordoned(gateway), `${gateway.name} has the cordon`);
     assert.equal((await ctl(b, "uncordon", svc.node)).code, 0);
     for (const gateway of [a, b, c]) await eventually(async () => !(await cordoned(gateway)), "the cordon is gone");
@@ -412,6 +419,10 @@ describe("idempotency keys in a fleet", () => {
 
 describe("the view of a fleet", () => {
   it("names a member that has crashed, and not one that has stopped", async () => {
+    await b.stop();
+    b = await start("b", { more: APPLICATION });
+    await restart();
+    await allReady(3);
     c.stopping = true;
     await c.kill();
     await eventually(async () => /The member c@127.0.0.1 is missing/.test(await findings(b)), "the finding");

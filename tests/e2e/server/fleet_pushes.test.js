@@ -7,7 +7,7 @@ const { after, before, it } = require("node:test");
 const { Run, config, ctl, eventually, httpGet, sleep } = require("../harness");
 
 const CLOSED = '[check_permission: {:role, ["admin"]}]';
-const PULLED = "[module: Supporter, function: :get]";
+const PULLED = "[module: Offering, function: :get_config, args: [:supported]]";
 // A node has one second to connect, before another one's push takes over.
 const LATE_MS = 400;
 const SETTLED_MS = 1300;
@@ -33,8 +33,8 @@ const push = (node, gateway, service, version, more = "[]", fields = "[]") =>
 const library = (node, module, fn, args) =>
   svc.run(`:rpc.call(:"${node}", PhoenixGenApi.${module}, :${fn}, [${args}])`);
 const supports = (node, service, more) =>
-  node.run(`Code.put_compiler_option(:ignore_module_conflict, true)
-    defmodule Supporter, do: def(get, do: {:ok, ${functions(service, more)}})`);
+  node.run(`Offering.set(:supported, nil,
+    for(config <- ${functions(service, more)}, do: {config.request_type, Enum.to_list(Map.from_struct(config))}))`);
 
 async function statusOf(gateway, name) {
   const options = { method: "POST", headers: { "content-type": "application/json" }, body: '{"msg":"m"}' };
@@ -121,22 +121,25 @@ it("gives a new member the node that has outlasted 25 later ones, also after an 
   await library(a.node, "ConfigDb", "disable", '"churn", "f2"');
   for (const node of [first, svc]) await push(node, a, "churn", 2);
   await crash(first);
+  // One VM takes the 25 names in turn.
   await svc.run(
-    `for i <- 1..25 do
-      {:ok, peer, name} = :peer.start(%{name: :"n_pod#{i}", host: ~c"127.0.0.1", longnames: true,
-        connection: :standard_io,
-        args: Enum.map(~w(-start_epmd false +S 1 +sbwt none -connect_all false), &to_charlist/1)})
+    `{:ok, peer, _} = :peer.start(%{connection: :standard_io,
+      args: Enum.map(~w(+S 1 +sbwt none -connect_all false), &to_charlist/1)})
+    for i <- 1..25, name = :"n_pod#{i}@127.0.0.1" do
+      {:ok, _} = :peer.call(peer, :net_kernel, :start, [[name, :longnames]], 60_000)
       config = TestPusher.config(:churn, "2", ${functions("churn", "[nodes: [name]]")}, nodes: [name])
       {:ok, :skipped, _} =
         :peer.call(peer, :rpc, :call, [:"${a.node}", PhoenixGenApi.ConfigReceiver, :push, [config, []]])
-      :peer.stop(peer)
-    end`,
+      :ok = :peer.call(peer, :net_kernel, :stop, [], 60_000)
+    end
+    :peer.stop(peer)`,
     120000,
   );
   await allAnswer("churn/f1", 200);
   for (const more of ["", "workers: 2"]) assert.equal(await firstAnswerOfNewMember("churn/f1", more), 200, more);
   await library(a.node, "ConfigDb", "enable", '"churn", "f2"');
   await allAnswer("churn/f2", 200);
+  await library(a.node, "ConfigReceiver", "delete_pushed_service", ":churn"); // Its nodes would be dialled for good.
 });
 
 it("gives a new member no version that was withdrawn without a push", async () => {
@@ -243,19 +246,22 @@ it("pulls from an outdated node that returns, once the last pusher is gone (W-26
 
 it("goes back to a node that has started, when a pusher hangs in its start for 30 s (W-2655)", async () => {
   const main = "spawn(&TestNode.main/0); Process.sleep(:infinity)";
-  const [older, hanging] = await Promise.all([startedNode("n40"), run.beam("n41", { main })]);
+  const hanging = await run.beam("n41", { main }); // The node that has run longest serves first (S-205).
+  const older = await startedNode("n40");
   const gateway = await run.gateway(`${config()}http_api: {path: /api}\n`, { name: "often" });
   for (const [node, version, more] of [[older, 1, CLOSED], [hanging, 2, "[]"]]) {
     await supports(node, "hung", more);
     assert.equal(await push(node, gateway, "hung", version, more, PULLED), "{:ok, :accepted}");
+    await gateway.waitLine(new RegExp(`functions pulled.*service="hung" node="${node.node}"`));
   }
+  await allAnswer("hung/f1", 200, [gateway]);
   await allAnswer("hung/f1", 403, [gateway]);
   await Promise.all([gateway.stop(), crash(older), crash(hanging)]);
 });
 
 it("pulls from a node that has started, when the whole fleet and the first node restart (N-0491)", async () => {
   const text = `${rarePulls()}fleet: whole\nhttp_api: {path: /api}\npush: {snapshot_file: ${run.dir}/whole.pushed}\n`;
-  const [first, started] = await Promise.all([run.beam("n16"), startedNode("n17")]);
+  const [first, started] = [await run.beam("n16"), await startedNode("n17")];
   let gateway = await run.gateway(text, { name: "whole" });
   for (const [node, more] of [[first, "[]"], [started, CLOSED]]) {
     await supports(node, "whole", more);

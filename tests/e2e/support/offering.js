@@ -1,7 +1,7 @@
 // The nodes of tests/support/elixir/offering.ex, their gateways, and callers that say who has answered by which list.
 "use strict";
 const assert = require("node:assert/strict");
-const { ctl, eventually, withRequests } = require("../harness");
+const { ctl, eventually, httpGet, withRequests } = require("../harness");
 const rig = require("./two_releases");
 
 const UNAVAILABLE = "unavailable";
@@ -42,10 +42,10 @@ const STATUSES = { 403: "denied", 404: "unknown", 503: UNAVAILABLE };
 // Resolves with "node/label", or with why there is none. Each call has a connection of its own, for any worker.
 async function call({ port }, service, type, args = { k: "x" }) {
   const isGet = typeof args === "string";
-  const url = `http://127.0.0.1:${port}/api/${service}/${type}?user_id=ann${isGet ? `&${args}` : ""}`;
-  const headers = { "content-type": "application/json", connection: "close" };
-  const response = await fetch(url, isGet ? {} : { method: "POST", headers, body: JSON.stringify(args) });
-  const body = await response.json();
+  const path = `/api/${service}/${type}?user_id=ann${isGet ? `&${args}` : ""}`;
+  const headers = { "content-type": "application/json" };
+  const response = await httpGet(port, path, isGet ? {} : { method: "POST", headers, body: JSON.stringify(args) });
+  const body = JSON.parse(response.body);
   return body.node ? `${body.node}/${body.label}` : (STATUSES[response.status] ?? JSON.stringify(body));
 }
 
