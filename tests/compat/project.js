@@ -8,7 +8,7 @@ const vm = require("node:vm");
 const { WebSocket } = require("ws");
 const { ROOT, Run, freePort, httpGet } = require("../e2e/harness");
 const { output, start, write } = require("../e2e/support/manual");
-const { JSON_STAND_IN, dependency } = require("../e2e/support/mix_project");
+const { JSON_STAND_IN, dependency, precompile } = require("../e2e/support/mix_project");
 const { spySocket } = require("../e2e/support/phoenix_client");
 const { QUICK } = require("../e2e/support/run_rig");
 const { compileClient } = require("../e2e/support/till");
@@ -23,12 +23,13 @@ function startMix(run, task, MIX_ENV) {
   return start(run, `mix ${task}`, { cwd, env });
 }
 
-// Copies the project, with the package of that tree. Returns a function that runs a task of Mix there.
-function copyProject(run, tree = ROOT) {
+// Copies the project, with the package of that tree. Resolves with a function that runs a task of Mix there.
+async function copyProject(run, tree = ROOT) {
   const cwd = path.join(run.dir, "shop");
   fs.cpSync(PROJECT, cwd, { recursive: true });
   dependency(cwd, "", tree);
   write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
+  await precompile(run, cwd, "_build/test");
   return (task) => output(startMix(run, task, "test"), 300000);
 }
 
@@ -73,7 +74,7 @@ async function observe(run) {
 }
 
 async function record(run, tree) {
-  const mix = copyProject(run, tree);
+  const mix = await copyProject(run, tree);
   for (const task of ["compile --warnings-as-errors", "test"]) await mix(task);
   await mix(`beamgate.types --output '${PROJECT}/beamgate.ts'`);
   const rows = (await observe(run)).map((row) => JSON.stringify(row));

@@ -15,7 +15,7 @@ for (const [whose, tree, skip] of [
   it(`with ${whose} package, it compiles cleanly, passes its tests, and answers alike`, { skip }, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
-    const mix = copyProject(run, tree);
+    const mix = await copyProject(run, tree);
     await mix("compile --warnings-as-errors");
     assert.match(await mix("test"), allPassed(9));
     assert.deepEqual(await observe(run), recordedCalls());

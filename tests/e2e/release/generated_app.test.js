@@ -12,7 +12,7 @@ const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness
 const { edit, followSteps } = require("../support/generator_steps");
 const { bearer, phoenixToken, post } = require("../support/http_client");
 const { output, start, write } = require("../support/manual");
-const { JSON_STAND_IN, allPassed, dependency, passedCount } = require("../support/mix_project");
+const { JSON_STAND_IN, allPassed, dependency, passedCount, precompile } = require("../support/mix_project");
 const { QUICK } = require("../support/run_rig");
 const { Tab } = require("../support/sessions");
 
@@ -80,6 +80,7 @@ before(async () => {
   write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
   // All environments share one build, which saves two compilations of the package.
   env = { ...QUICK, MIX_BUILD_PATH: `${cwd}/_build/all`, STAND_IN: `${ROOT}/tests/hosted/standin/load.exs` };
+  await precompile(run, cwd, env.MIX_BUILD_PATH);
 });
 after(() => run?.stop());
 

@@ -8,6 +8,7 @@ const { after, before, it } = require("node:test");
 const { Run, eventually } = require("../harness");
 const { Grown, LONG_MS, addComment, call, compiledCount, untilAllAsked } = require("../support/grown_rig");
 const { write } = require("../support/manual");
+const { precompile } = require("../support/mix_project");
 
 const { GROWN_SIZE } = process.env;
 const RELOADER = "Beamgate.Dev.Reloader";
@@ -50,6 +51,7 @@ before(async () => {
   project = new Grown(run, { size: Number(GROWN_SIZE ?? 2), real: Boolean(GROWN_SIZE) });
   files = project.files;
   write(project.dir, "lib/hooked.ex", HOOKED);
+  if (!GROWN_SIZE) await precompile(run, project.dir, "_build/dev");
   await project.compile();
   server = await project.serve();
   await server.waitLine(/msg="ready"/, LONG_MS);

@@ -15,7 +15,7 @@ const { Conn } = require("../client");
 const harness = require("../harness");
 const { phoenixToken, post } = require("../support/http_client");
 const { block, blocks, fill, output, read, start, write, userPages } = require("../support/manual");
-const { JSON_STAND_IN, allPassed, dependency } = require("../support/mix_project");
+const { JSON_STAND_IN, allPassed, dependency, precompile } = require("../support/mix_project");
 const { demoEnv } = require("../support/demo");
 
 const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, sleep, within } =
@@ -72,6 +72,7 @@ describe("the guide to functions", () => {
     write(dir, "lib/users.ex", block(page, "elixir", "MyApp.Users"));
     write(dir, "lib/readme.ex", block("../README.md", "elixir", "Beamgate.Service"));
     ports = { 4000: await freePort(), 9568: await freePort() };
+    // Without precompile(), since a new user's first command finds nothing compiled.
     dev = mix(`${command("mix beamgate.dev")} --port ${ports[4000]} --admin-port ${ports[9568]}`);
     await dev.waitLine(/msg="ready"/, 600000);
   });
@@ -103,14 +104,14 @@ describe("the guide to functions", () => {
     edit({ '["manager"]': '["admin"]' });
   });
 
-  // Compiles the page's client with tsc, and returns what it prints.
-  async function runClient(values) {
+  async function compileClient() {
     const stream = 'for await (const item of createClient<Functions>(channel).stream("users/countdown", { n: 2 }))';
     const more = `${stream} console.log(item.toUpperCase());\nsocket.disconnect();\n`;
-    write(dir, "client.ts", fill(block(page, "ts"), { 4000: ports[4000], ...values }) + more);
+    write(dir, "client.ts", fill(block(page, "ts"), { 4000: ports[4000] }) + more);
     await output(mix(`node_modules/.bin/tsc --strict --skipLibCheck --module nodenext --types phoenix client.ts`));
-    return output(mix(`${process.execPath} -r ./websocket.cjs client.js`));
   }
+
+  const runClient = () => output(mix(`${process.execPath} -r ./websocket.cjs client.js`));
 
   it("writes types that a client compiles with, checks them, and keeps the file after a failure", async () => {
     const types = command("mix beamgate.types");
@@ -121,7 +122,8 @@ describe("the guide to functions", () => {
     fs.symlinkSync(path.join(ROOT, "node_modules"), path.join(dir, "node_modules"));
     write(dir, "package.json", '{"type": "module"}');
     write(dir, "websocket.cjs", 'globalThis.WebSocket = require("ws");');
-    assert.equal(await runClient({}), "Ada\n2 FOR 42\n1 FOR 42");
+    await compileClient();
+    assert.equal(await runClient(), "Ada\n2 FOR 42\n1 FOR 42");
 
     await dev.kill("SIGTERM");
     assert.match(await endsWith(1, mix(`${types} --service shop=Nowhere`)), /Nowhere/);
@@ -150,7 +152,8 @@ describe("the guide to functions", () => {
     await eventually(async () => /Ada/.test(await curl(command("Bearer"), { TOKEN })), "Ada's record");
     assert.match(await curl(`${command("Bearer")} -H 'Origin: https://app.example.com'`, { TOKEN }), /Ada/);
     assert.match(await curl(`${command("get?")} -i`), /^HTTP\/1.1 401/);
-    assert.equal(await runClient({ 'user_id: "42"': `token: "${TOKEN}"` }), "Ada\n2 FOR U\n1 FOR U");
+    editFile(path.join(dir, "client.js"), { 'user_id: "42"': `token: "${TOKEN}"` });
+    assert.equal(await runClient(), "Ada\n2 FOR U\n1 FOR U");
     await eventually(async () => (await start(run, "beamgate ctl health", options).exited).code === 0, "ok");
   });
 });
@@ -188,6 +191,7 @@ describe(`a hand-written supporter, with ${REAL ? "PhoenixGenApi" : "the stand-i
     const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
     if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
+    await precompile(run, dir, env.MIX_BUILD_PATH);
     const types = "mix beamgate.types --output beamgate.ts --service users=MyApp.Supporter";
     await output(start(run, types, { cwd: dir, env }), 600000);
     app = start(run, "iex --name app@127.0.0.1 -S mix", { cwd: dir, env });

@@ -9,7 +9,7 @@ const { Conn } = require("../client");
 const { Run } = require("../harness");
 const { bearer, jwt, post } = require("../support/http_client");
 const { block, fill, read, start, write } = require("../support/manual");
-const { JSON_STAND_IN, dependency } = require("../support/mix_project");
+const { JSON_STAND_IN, dependency, precompile } = require("../support/mix_project");
 
 const EXAMPLES = [
   ["services.md", "report"], ["expose.md", "whoami"], ["openapi.md", "get_user"], ["expose.md", "order"],
@@ -62,7 +62,8 @@ before(async () => {
     use Mix.Project
     def project, do: [app: :shop, version: "0.1.0", deps: [${dependency(dir)}]]
   end`);
-  const options = { cwd: dir, env: { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined } };
+  await precompile(run, dir, "_build/dev");
+  const options = { cwd: dir, env: { MIX_ENV: "dev", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined } };
   const app = start(run, "elixir --name app@127.0.0.1 -S mix run --no-halt -e 'IO.puts(:started)'", options);
   await app.waitLine(/^started/, 300000);
   gateway = await run.gateway(SETTINGS);

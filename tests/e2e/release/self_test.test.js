@@ -7,7 +7,7 @@ const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { BINARY, Run } = require("../harness");
 const { output, start, write } = require("../support/manual");
-const { dependency } = require("../support/mix_project");
+const { dependency, precompile } = require("../support/mix_project");
 const { QUICK } = require("../support/run_rig");
 
 const PARTS = ["run", "call", "page", "slow reader", "ctl", "reload", "stop"];
@@ -24,6 +24,7 @@ before(async () => {
   env = { ...QUICK, BEAMGATE_COOKIE: SECRET, TMPDIR: `${run.dir}/tmp` };
   Object.assign(env, { MIX_ENV: "dev", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
   fs.mkdirSync(env.TMPDIR);
+  await precompile(run, project, "_build/dev");
   await output(start(run, "mix compile", { cwd: project, env }), 300000);
 });
 after(() => run?.stop());

@@ -1,4 +1,4 @@
-// Each way to start that the manual and rel/ show, for an umbrella.
+// Each way to start that the manual and rel/ show, for an umbrella, except those that differ only for the gateway.
 "use strict";
 const { describeStarts } = require("../support/starts");
 

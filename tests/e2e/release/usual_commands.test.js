@@ -9,7 +9,7 @@ const { after, afterEach, before, describe, it } = require("node:test");
 const { BINARY, ROOT, Run, eventually, freePort } = require("../harness");
 const { post } = require("../support/http_client");
 const { output, start, write } = require("../support/manual");
-const { JSON_STAND_IN, dependency } = require("../support/mix_project");
+const { JSON_STAND_IN, dependency, precompile } = require("../support/mix_project");
 const { QUICK } = require("../support/run_rig");
 
 const LONG_MS = 600000;
@@ -60,6 +60,7 @@ before(async () => {
   write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
   // All environments share one build, which saves two compilations of the package.
   env = { ...QUICK, MIX_BUILD_PATH: `${cwd}/_build/all`, STAND_IN: `${ROOT}/tests/hosted/standin/load.exs` };
+  await precompile(run, cwd, env.MIX_BUILD_PATH);
 });
 afterEach(() => server?.kill("SIGTERM", LONG_MS));
 after(() => run?.stop());

@@ -1,9 +1,11 @@
 // What a Mix project of the tests needs for Beamgate.Test, without a second build of the gateway.
 "use strict";
+const { execFileSync } = require("node:child_process");
+const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const { BINARY, ROOT } = require("../harness");
-const { write } = require("./manual");
+const { output, start, write } = require("./manual");
 
 const serializers = fs.readFileSync(path.join(ROOT, "tests/hosted/standin/serializers.exs"), "utf8");
 
@@ -25,10 +27,55 @@ function dependency(project, options = "runtime: false", tree = ROOT) {
   return `{:beamgate, path: "vendor/beamgate", ${options}}`;
 }
 
+// Gives the build folder `to` the package's modules and Mix's notes on them from the folder `from`. The program is left
+// to the package's own compiler.
+function copyModules(from, to) {
+  for (const name of ["lib/beamgate/ebin", "lib/beamgate/.mix"])
+    fs.cpSync(path.join(from, name), path.join(to, name), { recursive: true });
+}
+
+// Returns the names and the contents of the files at or below this path.
+function contents(dir, name) {
+  const file = path.join(dir, name);
+  if (!fs.statSync(file).isDirectory()) return [name, fs.readFileSync(file, "latin1")];
+  return fs.readdirSync(file).sort().map((entry) => contents(dir, `${name}/${entry}`));
+}
+
+// Saves a project the ten seconds that its dependency() takes to compile. `build` is its environment's build folder.
+// The modules are kept in build/mix_package, by their sources and their compiler. Mix itself notices another OTP.
+async function precompile(run, project, build) {
+  const elixir = execFileSync("elixir", ["--short-version"], { env: run.env, encoding: "utf8" });
+  if (!elixir.startsWith("1.14.")) return; // A newer Mix compiles again what was compiled in another folder.
+  const vendor = path.join(project, "vendor/beamgate");
+  const sources = ["Makefile", "mix.exs", "erl_src/lib"].map((name) => contents(vendor, name));
+  const key = createHash("sha256").update(JSON.stringify([elixir, run.env.ERL_COMPILER_OPTIONS, sources]));
+  const kept = path.join(ROOT, "build/mix_package", key.digest("hex"));
+  if (!fs.existsSync(kept)) await compileInto(kept, run, vendor);
+  copyModules(kept, path.resolve(project, build));
+}
+
+// The folder appears in one step, since another test file may be looking for it, or making it too.
+async function compileInto(kept, run, vendor) {
+  const cwd = fs.mkdtempSync(path.join(run.dir, "package"));
+  write(cwd, "mix.exs", `defmodule Bare.MixProject do
+    use Mix.Project
+    def project, do: [app: :bare, version: "0.1.0", deps: [{:beamgate, path: "${vendor}"}]]
+  end`);
+  await output(start(run, "mix deps.compile", { cwd, env: { MIX_BUILD_PATH: `${cwd}/_build` } }), 300000);
+  const partial = `${kept}.${process.pid}`;
+  copyModules(`${cwd}/_build`, partial);
+  try {
+    fs.renameSync(partial, kept);
+  } catch (error) {
+    if (!fs.existsSync(kept)) throw error;
+    fs.rmSync(partial, { recursive: true });
+  }
+}
+
 // Matches ExUnit's last line if all tests have passed, in its forms before and since Elixir 1.20. count is a pattern.
 const allPassed = (count) => new RegExp(`^(${count} tests?, 0 failures|Result: ${count} passed)$`, "m");
 
 // Returns the number of tests that ExUnit has run, or 0 unless all of them have passed.
 const passedCount = (printed) => Number(/\d+/.exec(allPassed("\\d+").exec(printed)?.[0] ?? "0")[0]);
 
-module.exports = { JSON_STAND_IN, allPassed, dependency, passedCount };
+module.exports = { JSON_STAND_IN, allPassed, copyModules, dependency, passedCount, precompile };

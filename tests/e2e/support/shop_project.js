@@ -5,7 +5,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { ROOT, eventually, freePort } = require("../harness");
 const { output, start, write } = require("./manual");
-const { JSON_STAND_IN, dependency } = require("./mix_project");
+const { JSON_STAND_IN, dependency, precompile } = require("./mix_project");
 const { QUICK } = require("./run_rig");
 
 // The processes that the project's VMs have started have their environment.
@@ -46,6 +46,7 @@ async function compileShop(run) {
   };
   Object.assign(env, QUICK, { CHECKOUT: ROOT, MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
   fs.mkdirSync(env.TMPDIR);
+  await precompile(run, project, "_build/test");
   await output(start(run, "mix compile", { cwd: project, env }), 300000);
   return { project, env, processes: () => processes(env), leavesNothing: () => leavesNothing(env) };
 }

@@ -15,6 +15,7 @@ const { Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const { growProject } = require("./grown");
 const { bearer, jwt, post } = require("./http_client");
 const { block, fill, output, start, write } = require("./manual");
+const { precompile } = require("./mix_project");
 const { QUICK } = require("./run_rig");
 const { NODES, OWN_GATEWAY, OWN_HTTPS } = require("./start_commands");
 const { startGateways } = require("./start_gateways");
@@ -22,6 +23,9 @@ const { startGateways } = require("./start_gateways");
 const LONG_MS = 600000;
 const LONGEST_WAIT_MS = 30000; // After this, the gateway gives an acknowledged call up (E-1514).
 const UNREAD = /the release's configuration is not read/;
+// These flags, like HTTPS, concern only the gateway. The release's command is the same without them, so the umbrella
+// leaves them to the single application.
+const OF_GATEWAY_ALONE = /--(workers|drain-delay-ms|trusted-proxy) .*-- \/app\/bin\/server$/;
 
 // Like a Repo, the agent starts late in the boot, and no write works without it.
 const NOTES = `defmodule GrownWeb.Notes do
@@ -91,6 +95,7 @@ class Project {
     write(this.web, "test/test_helper.exs", "Process.sleep(:infinity)");
     write(this.web, "test/browser_test.exs", "");
     fs.chmodSync(write(this.web, "rel/overlays/bin/migrate", '#!/bin/sh\nexec "${0%/*}/grown" eval :ok\n'), 0o755);
+    await precompile(this.run, this.dir, this.env.MIX_BUILD_PATH);
     await output(this.start("MIX_ENV=prod mix release"), LONG_MS);
   }
 
@@ -187,8 +192,9 @@ function describeOwnGateway(project, umbrella) {
 
   describe("with a gateway of its own", () => {
     afterEach(() => project.stopServer());
-    for (const line of OWN_GATEWAY) it(line, () => starts(line));
-    for (const way of OWN_HTTPS) it(`${way.line}${way.acme ? ", with acme" : ""}`, (t) => startsWithHttps(t, way));
+    for (const line of OWN_GATEWAY) if (!umbrella || !OF_GATEWAY_ALONE.test(line)) it(line, () => starts(line));
+    if (!umbrella)
+      for (const way of OWN_HTTPS) it(`${way.line}${way.acme ? ", with acme" : ""}`, (t) => startsWithHttps(t, way));
 
     if (umbrella)
       it("mix phx.server, in the web application's folder", async (t) => {
