@@ -1,4 +1,4 @@
-// Each way to start that the manual and rel/ show, for an umbrella, except those that differ only for the gateway.
+// Each way to start that the manual and rel/ show, for an umbrella.
 "use strict";
 const { describeStarts } = require("../support/starts");
 

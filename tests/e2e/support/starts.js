@@ -23,9 +23,6 @@ const { startGateways } = require("./start_gateways");
 const LONG_MS = 600000;
 const LONGEST_WAIT_MS = 30000; // After this, the gateway gives an acknowledged call up (E-1514).
 const UNREAD = /the release's configuration is not read/;
-// These flags, like HTTPS, concern only the gateway. The release's command is the same without them, so the umbrella
-// leaves them to the single application.
-const OF_GATEWAY_ALONE = /--(workers|drain-delay-ms|trusted-proxy) .*-- \/app\/bin\/server$/;
 
 // Like a Repo, the agent starts late in the boot, and no write works without it.
 const NOTES = `defmodule GrownWeb.Notes do
@@ -192,9 +189,8 @@ function describeOwnGateway(project, umbrella) {
 
   describe("with a gateway of its own", () => {
     afterEach(() => project.stopServer());
-    for (const line of OWN_GATEWAY) if (!umbrella || !OF_GATEWAY_ALONE.test(line)) it(line, () => starts(line));
-    if (!umbrella)
-      for (const way of OWN_HTTPS) it(`${way.line}${way.acme ? ", with acme" : ""}`, (t) => startsWithHttps(t, way));
+    for (const line of OWN_GATEWAY) it(line, () => starts(line));
+    for (const way of OWN_HTTPS) it(`${way.line}${way.acme ? ", with acme" : ""}`, (t) => startsWithHttps(t, way));
 
     if (umbrella)
       it("mix phx.server, in the web application's folder", async (t) => {
