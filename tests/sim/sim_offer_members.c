@@ -28,6 +28,8 @@ static int take_response(void *member, handle_t channel, struct slice id, const 
     (void)channel, (void)structs;
     assert_always(response->error.ptr || term_as_int(response->result_term, &result));
     m->answer_release = (uint32_t)result / 10;
+    if (!slice_is(id, "\"f0\""))
+        m->own_release = m->answer_release;
     m->answer_shop = (uint32_t)result % 10;
     slice_cstr(response->error, m->error, sizeof(m->error));
     if (!result && m->w->script)

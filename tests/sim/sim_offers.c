@@ -156,9 +156,10 @@ static void ask_for_own_function(struct shop_world *w, const struct shop *shop)
         !link_to(m, shop)->state.has_started)
         return;
     pass_time(w, SECOND_US, 0);
+    m->own_release = 0; /* An earlier request that waits for a boot may be answered after this one. */
     member_request(m, shop->release);
     pass_time(w, SECOND_US, 0);
-    sim_rule(w->s, m->answer_release == shop->release, "%s misses the function of %s", m->name, shop->name);
+    sim_rule(w->s, m->own_release == shop->release, "%s misses the function of %s", m->name, shop->name);
 }
 
 static void event(struct shop_world *w)

@@ -72,6 +72,7 @@ struct shop_member {
     uint32_t answer_release; /* of the FunConfig; 0: an error */
     char error[64];
     uint32_t replies;
+    uint32_t own_release; /* answer_release of the last function that only one release has */
 };
 
 struct shared_push {
