@@ -18,7 +18,7 @@ if real do
 
   Code.require_file("moves_app.exs", __DIR__)
 else
-  Code.require_file("standin/load.exs", __DIR__)
+  Code.eval_file("standin/load.exs", __DIR__)
   StandIn.load([Path.join(__DIR__, "moves_app.exs")])
   StandIn.PubSub.start(:moves_pubsub)
 end

@@ -78,7 +78,7 @@ class MovesRig {
   // Starts the node, connected to those that run. first: Elixir that it runs before its application starts.
   async node(name, { server, first = "", elixir } = {}) {
     const choice = server ? `:persistent_term.put(:moves_server, :${server}); ` : "";
-    const main = `${choice}${first}Code.require_file("${ROOT}/tests/hosted/moves.exs"); TestNode.main()`;
+    const main = `${choice}${first}Code.eval_file("${ROOT}/tests/hosted/moves.exs"); TestNode.main()`;
     const node = await this.run.beam(name, { main, elixir, ms: 120000 });
     for (const peer of this.running()) await node.run(`Node.connect(:"${peer.node}")`);
     this.nodes.set(name, node);

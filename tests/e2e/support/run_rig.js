@@ -37,6 +37,8 @@ const umbrellaProject = (name, more) => `defmodule ${name}.MixProject do
 `;
 const MIX = { MIX_ENV: "prod", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined };
 
+// With `elixir -r`, the VM would load the compiler for this file.
+const LOAD_UMBRELLA = `Code.eval_file("${ROOT}/tests/hosted/table/run_umbrella.exs")`;
 const SCRIPT = 'Umbrella.start("SHOP"); Process.sleep(:infinity)';
 
 // Runs the command in a terminal of its own.
@@ -48,7 +50,7 @@ function buildUmbrella(run) {
   const releases = "releases: [both: [applications: [admin: :permanent, shop: :permanent], include_erts: false]]";
   write(project, "mix.exs", `${umbrellaProject("Both", `apps_path: "apps", ${releases}`)}end\n`);
   write(project, "config/config.exs", "import Config\n");
-  write(project, "config/runtime.exs", `Code.eval_file("${ROOT}/tests/hosted/table/run_umbrella.exs")\n`);
+  write(project, "config/runtime.exs", `${LOAD_UMBRELLA}\n`);
   for (const [name, deps] of Object.entries({ Admin: "", Shop: "{:admin, in_umbrella: true}" })) {
     const app = name.toLowerCase();
     const head = umbrellaProject(name, `app: :${app}, build_path: "../../_build", deps: [${deps}]`);
@@ -65,7 +67,7 @@ function buildUmbrella(run) {
     Mix: (node) => ["elixir", ...(node ? ["--name", node] : []), ...mix],
     "a release": () => release,
     IEx: () => ["iex", ...mix],
-    "a script": () => ["elixir", "--no-halt", "-r", `${ROOT}/tests/hosted/table/run_umbrella.exs`, "-e", SCRIPT],
+    "a script": () => ["elixir", "--no-halt", "-e", LOAD_UMBRELLA, "-e", SCRIPT],
   };
   return { cwd: project, env, commands };
 }
@@ -75,4 +77,4 @@ const connects = (port, host = "127.0.0.1") =>
     const socket = net.connect(port, host, () => resolve(Boolean(socket.destroy()))).on("error", () => resolve(false));
   });
 
-module.exports = { QUICK, buildRelease, buildUmbrella, connects, descendants, inTerminal };
+module.exports = { LOAD_UMBRELLA, QUICK, buildRelease, buildUmbrella, connects, descendants, inTerminal };

@@ -1,11 +1,11 @@
 // Starts a small application under `beamgate run`, for the tests that kill or stop its gateway's worker.
 "use strict";
 const fs = require("node:fs");
-const { BINARY, Child, ROOT, ctl, eventually, freePort, httpGet } = require("../harness");
-const { QUICK } = require("./run_rig");
+const { BINARY, Child, ctl, eventually, freePort, httpGet } = require("../harness");
+const { LOAD_UMBRELLA, QUICK } = require("./run_rig");
 
 const START = 'Umbrella.start("SHOP"); IO.puts("the application has started"); Process.sleep(:infinity)';
-const COMMAND = ["elixir", "--no-halt", "-r", `${ROOT}/tests/hosted/table/run_umbrella.exs`, "-e", START];
+const COMMAND = ["elixir", "--no-halt", "-e", LOAD_UMBRELLA, "-e", START];
 
 // Resolves with the process of `run` at once. The settings go into the gateway's file.
 async function startSupervised(run, settings = {}) {

@@ -1,6 +1,6 @@
 # The application of the tests of `beamgate run`: pages.exs on the stand-in, configured like a generated application.
 # The value of this file is its supervisor. BOOT_GATE names a file for which the start waits.
-Code.require_file("../standin/load.exs", __DIR__)
+Code.eval_file("../standin/load.exs", __DIR__)
 StandIn.load([Path.join(__DIR__, "pages.exs")])
 
 Application.put_env(:table, Pages.SecureEndpoint, url: [host: "shop.test"])
