@@ -7,7 +7,14 @@ const { atLast } = require("../harness");
 const NAMES = process.env.CHROMIUM ? [process.env.CHROMIUM] : ["chromium", "chromium-browser", "google-chrome"];
 const placesOf = (name) => process.env.PATH.split(":").map((folder) => path.resolve(folder, name));
 const CHROMIUM = NAMES.flatMap(placesOf).find((file) => fs.existsSync(file)) ?? process.env.CHROMIUM;
-const FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"];
+// Chromium takes only the last --disable-features, so this one must repeat Playwright's.
+const OFF_IN_PLAYWRIGHT = `AcceptCHFrame AutoDeElevate AvoidUnnecessaryBeforeUnloadCheckSync
+  DestroyProfileOnBrowserClose DialMediaRouteProvider GlobalMediaControls HttpsUpgrades LensOverlay MediaRouter
+  PaintHolding ThirdPartyStoragePartitioning Translate`.split(/\s+/);
+// These render the popups of the address bar, which cost a second of CPU for each window although nobody sees them.
+const POPUPS = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup"];
+const FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update",
+  `--disable-features=${[...OFF_IN_PLAYWRIGHT, ...POPUPS]}`];
 
 // The options of a case or suite that uses the browser.
 const needsBrowser = { skip: !CHROMIUM && "needs Chromium: install it, or name it in CHROMIUM" };
