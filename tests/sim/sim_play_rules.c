@@ -139,6 +139,15 @@ void rules_note_change(struct play *p, uint32_t sender, uint32_t number)
         p->notes[g].binding_change = binds ? number : 0;
 }
 
+/* A push that is refused whole leaves a snapshot without the earlier offers of its sender. */
+static bool is_saved(const struct gateway_notes *notes, const struct delivery_note *push)
+{
+    for (const struct delivery_note *d = push; d < notes->deliveries + notes->count; d++)
+        if (d->sender == push->sender && is_refused_whole(&d->content))
+            return false;
+    return true;
+}
+
 /* A snapshot has only pushes. */
 void rules_note_restart(struct play *p, bool has_snapshot)
 {
@@ -151,7 +160,7 @@ void rules_note_restart(struct play *p, bool has_snapshot)
     notes->has_restarted = true;
     notes->first_offer_us = 0;
     for (uint32_t i = 0; i < kept; i++)
-        if (!is_refused_whole(&notes->deliveries[i].content))
+        if (is_saved(notes, &notes->deliveries[i]))
             notes->first_offer_us = p->w.s->timers.now_us;
     notes->has_forgotten = notes->has_forgotten || !has_snapshot;
     if (!has_snapshot || mode_of(p, 0) == OFFERS_OWN)
