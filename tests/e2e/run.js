@@ -28,7 +28,7 @@ const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHO
 const LONG_FILES = ["compat", "compat_project", "exposed_project", "mix_dependency", "generated_app", "manual",
   "mix_test", "self_test", "usual_commands", "client_crowd", "scope_checks_load", "otp_app", "upgrade_under_load",
   "live_releases", "starts_application", "starts_umbrella", "moves_drainers", "moves_limits"];
-// Its traffic goes on until all its events have happened, so it takes twice the CPU beside other files.
+// Its traffic goes on until all its events have happened, so it takes much more CPU beside other files.
 const RUNS_ALONE = "soak";
 // A file has at most one of these. With none, it has the tag @check.
 const PLACES = ["@quick", "@needs", "@timed", "@containers", "@clients"];
