@@ -537,7 +537,7 @@ guide_release() ( # NAME [PACKAGE]
     rm -rf "$guide/app/lib/guide" "$guide/$1"
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --path "$guide/$1"
 )
-last_release=$(dirname "$build")/package-2.0.0
+last_release=$(dirname "$build")/package-3.0.0
 unpack_last_release() {
     mkdir -p "$last_release" && git -C "$here/../.." archive b15ceb6b Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
