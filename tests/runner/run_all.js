@@ -157,6 +157,7 @@ const MORE = [
   phoenix("api", "the guide to a typed API"),
   phoenix("live", "live results, with Vite"),
   phoenix("teams", "two teams and an admin"),
+  phoenix("grown", "edits in a large project"),
   phoenix("dashboard", "the real LiveDashboard"),
   {
     name: "clients", what: "clients from OpenAPI generators, and the official MCP SDKs",
