@@ -174,7 +174,7 @@ const MORE = [
   },
   {
     name: "e2e-timed", what: "end-to-end tests with their bounds on time, one file at a time",
-    ...e2e("@timed @partly-timed", 1, { TIMED: "1", E2E_TIMEOUT: "900" }),
+    prepare: "make released", ...e2e("@timed @partly-timed", 1, { TIMED: "1", E2E_TIMEOUT: "900" }),
   },
 ];
 
