@@ -250,13 +250,11 @@ function describeSeparateGateways(project) {
         await atEach(withCalls, waitsForBoot);
         project.endBoot();
         await atEach(withCalls, (door, i) => project.hasRun(inBoot[i], door));
-        if (Date.now() < deadline) {
-          await atEach(withCalls, (door, i) => project.hasRun(beforeBoot[i], door));
-          assert.doesNotMatch(project.server.lines.join("\n"), /crashed/);
-        } else {
-          t.diagnostic("The boot has outlasted the wait of the calls that came before it, so they are not checked.");
-        }
+        const isInTime = Date.now() < deadline;
         await atEach(doors, (door) => project.serves(door));
+        if (!isInTime) return t.skip("the boot took over 30 s, so the calls from before it were not checked");
+        await atEach(withCalls, (door, i) => project.hasRun(beforeBoot[i], door));
+        assert.doesNotMatch(project.server.lines.join("\n"), /crashed/);
       });
   });
 }
